@@ -81,14 +81,16 @@ export function session(sessions: SessionClient, given: SessionOptions): Session
     try {
       await endOfTurn();
       attach(await loader.load(request, response), response, fail);
-      runHandler(request.coatcheck, next);
     } catch (error) {
-      // express-socket.io-session ignores the error, and throws later if there is no session.
-      if (!("socket" in (request as object)))
+      if (!reachesErrorHandler(request, next)) {
         Reflect.set(request, "session", unavailableSession(error));
+        Reflect.set(request, "sessionStore", store);
+      }
       // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
       fail(error);
+      return;
     }
+    runHandler(request.coatcheck, next);
   }
 
   return (request, response, next) => {
@@ -100,6 +102,14 @@ export function session(sessions: SessionClient, given: SessionOptions): Session
 }
 
 type Next = Parameters<SessionMiddleware>[2];
+
+/**
+ * True if Express skips the handlers after an error. Other callers, such as the usual WebSocket
+ * set-up, may ignore the error and read the session, which would end the process if it were missing.
+ */
+function reachesErrorHandler(request: object, next: Next): boolean {
+  return "app" in request && next.length > 0;
+}
 
 /** Gives each `Set-Cookie` value the session's expiry, unless it has a lifetime of its own. */
 class ExpiringHeaders extends NodeHeaders {

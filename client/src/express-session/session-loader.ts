@@ -131,7 +131,11 @@ export class SessionLoader {
     const state = SessionActions.stateOf<Request>(actions);
     if (visit.refusal?.code === "cross-origin")
       explainCrossOrigin(visit.refusal, state.request.header("origin"), this.#directory.reporter);
-    if (visit.refusal !== undefined) throw visit.refusal;
+    if (visit.refusal !== undefined) {
+      // A caller that ignores the refusal may read this member, which must not show it a user.
+      if (state.session === undefined) state.request.native.coatcheck = visit.coatcheck;
+      throw visit.refusal;
+    }
     const options = this.#options;
     // Separate secrets made applications ignore each other's sessions. The client id does that here.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
