@@ -268,15 +268,14 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly idleTimeoutMs?: number;
   /**
    * Makes the update a compare-and-set: it fails with `version-conflict` unless the session has
-   * this version. If you pass `undefined` explicitly, the version is not checked, and the client
-   * logs a warning the first time.
+   * this version. An explicit `undefined` is an error.
    */
-  readonly expectedVersion?: number | undefined;
+  readonly expectedVersion?: number;
   /**
    * The version from which the new attributes were derived. The call fails with `version-conflict` if
-   * `updateSubject` has changed the session since.
+   * `updateSubject` has changed the session since. An explicit `undefined` is an error.
    */
-  readonly baseVersion?: number | undefined;
+  readonly baseVersion?: number;
   /**
    * By default, a change of the public attributes reaches every cache within the staleness bound.
    *

@@ -150,7 +150,7 @@ const revision = withRequired<Revision>(["partition", "generation", "sequence"],
 });
 const revisions: OptionValidator<readonly Revision[]> = (input, option) =>
   [input].flat().map((each) => revision(each, option));
-const version = integer(0, Number.MAX_SAFE_INTEGER);
+const version = notUndefined(integer(0, Number.MAX_SAFE_INTEGER));
 
 const GUARDED_LOGIN: Schema<GuardedLogin> = {
   loginMarker: notUndefined(bytes(1, 1_024)),

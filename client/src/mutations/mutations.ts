@@ -152,7 +152,6 @@ export class Mutations {
   ): Promise<UpdatedSession> {
     const options = readOptions(rawOptions, UPDATE);
     const sessionId = readSessionId(id);
-    this.#calls.warnIfUndefined(options, "expectedVersion");
     const { tenantId, subject } = this.#calls.owner(options);
     const carried = this.#calls.validator.beginCarried(
       tenantId,

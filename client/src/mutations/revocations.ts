@@ -101,7 +101,12 @@ export class Revocations {
   ): Promise<SubjectRevocation> {
     const subject = readSubject(subjectInput);
     const options = readOptions(input, REVOKE_SUBJECT);
-    this.#calls.warnIfUndefined(options, "exceptSessionId");
+    if ("exceptSessionId" in options && options.exceptSessionId === undefined) {
+      this.#calls.warnOnce(
+        "exceptSessionId",
+        "exceptSessionId is undefined, so revokeSubject exempts no session; omit it if that is intended",
+      );
+    }
     const { tenantId } = this.#calls.options;
     const call = {
       tenantId,

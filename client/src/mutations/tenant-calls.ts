@@ -10,12 +10,6 @@ import type { Validator } from "../validation/validator.ts";
 import type { RequestOptions } from "./mutation-options.ts";
 import { expectedOwner, type OwnerCondition } from "./owner.ts";
 
-/** The options that narrow a call but accept an explicit `undefined`, and its effect. */
-const IF_UNDEFINED = {
-  expectedVersion: "update does not check the version",
-  exceptSessionId: "revokeSubject exempts no session",
-} as const;
-
 /** The client's options, plus the tenant that the calls are for. */
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
 
@@ -87,14 +81,10 @@ export class TenantCalls {
     return requestId === "" ? this.options.randomness.requestId() : requestId;
   }
 
-  /** Warns, once per client, that an option which narrows a call is explicitly `undefined`. */
-  warnIfUndefined<Options extends object>(
-    options: Options,
-    option: keyof Options & keyof typeof IF_UNDEFINED,
-  ): void {
-    if (!(option in options) || options[option] !== undefined || this.#warned.has(option)) return;
+  /** Warns about an option, once per client. */
+  warnOnce(option: string, message: string): void {
+    if (this.#warned.has(option)) return;
     this.#warned.add(option);
-    const message = `${option} is undefined, so ${IF_UNDEFINED[option]}; omit it if that is intended`;
     this.options.logger?.warn(message, { option });
   }
 

@@ -85,6 +85,17 @@ describe.for(FRAMEWORKS)("after a demotion during a request in %s", ([, framewor
   });
 });
 
+it.for(["expectedVersion", "baseVersion"])("rejects an undefined %s", async (option) => {
+  const { run } = await openAsAdmin();
+  let error: unknown;
+
+  await run(async (c) => {
+    error = await c.update({ ...VISIT, [option]: undefined }).catch((thrown: unknown) => thrown);
+  });
+
+  expect(error).toMatchObject({ name: "InvalidArgumentError", option });
+});
+
 describe("a key that updateSubject has changed", () => {
   it.for<[string, UpdateOptions]>([
     ["a Map", { set: new Map(Object.entries(VISIT.set)) }],
@@ -92,7 +103,6 @@ describe("a key that updateSubject has changed", () => {
     ["a removed key", { set: { trial: "yes" } }],
     ["the removal of a changed key", { remove: ["user"] }],
     ["the removal of an added key", { remove: ["banned"] }],
-    ["undefined versions", { ...VISIT, baseVersion: undefined, expectedVersion: undefined }],
   ])("is refused twice with %s", async ([, change]) => {
     const { run, demote, stored } = await openAsAdmin();
 

@@ -65,19 +65,26 @@ describe("revoke", () => {
 });
 
 describe("an option that is explicitly undefined", () => {
-  it("checks no version as expectedVersion, and logs one warning", async () => {
-    const { sessionId, version } = (await client.create({ subject: "ada" })).session;
-    await client.update(sessionId, { set: { step: "1" } });
-    expect(warnings).toEqual([]);
+  it.for(["expectedVersion", "baseVersion"])(
+    "is an error as %s, and changes nothing",
+    async (option) => {
+      const { session, token } = await client.create({ subject: "ada" });
+      const missing = { [option]: undefined };
 
-    await client.update(sessionId, { set: { step: "2" }, expectedVersion: undefined });
-    const { session } = await client
-      .tenant("acme")
-      .update(sessionId, { set: { step: "3" }, expectedVersion: undefined });
+      await expect(
+        client.update(session.sessionId, { set: { step: "1" }, ...missing }),
+      ).rejects.toMatchObject({ name: "InvalidArgumentError", option });
+      const predecessor = { token, baseVersion: undefined as never };
+      await expect(client.create({ subject: "ada", predecessor })).rejects.toMatchObject({
+        option: "predecessor.baseVersion",
+      });
 
-    expect(session.version).toBe(version + 3);
-    expect(warnings).toEqual([expect.stringMatching(/^expectedVersion is undefined/)]);
-  });
+      expect(await client.get(session.sessionId)).toMatchObject({
+        state: "active",
+        version: session.version,
+      });
+    },
+  );
 
   it("exempts no session as exceptSessionId, and logs one warning", async () => {
     const phone = await client.create({ subject: "bob", device: { id: "phone" } });
