@@ -122,7 +122,7 @@ function failRequestStream(listener: LinkedListener): void {
     return;
   }
   if (!process.listeners("unhandledRejection").includes(ignoreFailedUpload))
-    process.on("unhandledRejection", ignoreFailedUpload);
+    process.prependListener("unhandledRejection", ignoreFailedUpload);
   try {
     listener.onReceiveHalfClose();
     listener.onReceiveMessage({});
@@ -138,8 +138,10 @@ function failRequestStream(listener: LinkedListener): void {
 function ignoreFailedUpload(reason: unknown): void {
   const { code, stack } = Object(reason) as NodeJS.ErrnoException;
   const isOwn = code === "ERR_STREAM_PUSH_AFTER_EOF" && String(stack).includes("onReceiveMessage");
-  if (isOwn || process.listenerCount("unhandledRejection") > 1) return;
+  if (isOwn) return;
+  // Leave first, because a later listener may also act only if it is alone, as another SDK's does.
   process.off("unhandledRejection", ignoreFailedUpload);
+  if (process.listenerCount("unhandledRejection") > 0) return;
   // oxlint-disable-next-line typescript/no-floating-promises, typescript/prefer-promise-reject-errors -- Node must see it again
   Promise.reject(reason);
 }

@@ -347,31 +347,39 @@ it("a delegated stream ends with its token, which the manual's lifetimeMs prolon
   expect(await long.outcome).toBe(REVOKED);
 });
 
-it("a ban does not crash a server whose handler has no catch, but the handler's own error does", async () => {
-  const authority = await deployment.startAuthority();
-  const sessions = deployment.sdk(authority);
-  const child = deployment.startChild("test/adapters/rpc/careless-process.ts", {
-    args: [authority.address],
-  });
-  const [, port = ""] = await child.waitForLine(/^port (\d+)$/);
-  const client = deployment.use(new Client(`127.0.0.1:${port}`, credentials.createInsecure()));
-  async function chat(subject: string) {
-    const metadata = new Metadata();
-    metadata.set("authorization", `Bearer ${(await sessions.create({ subject })).token.reveal()}`);
-    const encode = Buffer.from.bind(Buffer) as (text: string) => Buffer;
-    const call = client.makeBidiStreamRequest("/shop.Account/Chat", encode, String, metadata);
-    call.write("hello");
-    expect(await once(call, "data")).toEqual(["hello"]);
-    return call;
-  }
-  const banned = once(await chat("ada"), "error");
+it.for(["nothing else", "a second copy of the SDK", "a listener that rethrows if it is alone"])(
+  "beside %s, a ban does not crash a server whose handler has no catch, but the handler's own error does",
+  async (neighbour) => {
+    const authority = await deployment.startAuthority();
+    const sessions = deployment.sdk(authority);
+    const child = deployment.startChild("test/adapters/rpc/careless-process.ts", {
+      args: [authority.address, neighbour],
+    });
+    const ports = (await child.waitForLine(/^ports ([\d,]+)$/))[1]?.split(",") ?? [];
+    async function chat(subject: string, port = "") {
+      const client = deployment.use(new Client(`127.0.0.1:${port}`, credentials.createInsecure()));
+      const metadata = new Metadata();
+      metadata.set(
+        "authorization",
+        `Bearer ${(await sessions.create({ subject })).token.reveal()}`,
+      );
+      const encode = Buffer.from.bind(Buffer) as (text: string) => Buffer;
+      const call = client.makeBidiStreamRequest("/shop.Account/Chat", encode, String, metadata);
+      call.write("hello");
+      expect(await once(call, "data")).toEqual(["hello"]);
+      return call;
+    }
+    const calls = await Promise.all(ports.map((port) => chat("ada", port)));
+    const banned = calls.map((call) => once(call, "error"));
 
-  await sessions.revokeSubject("ada");
+    await sessions.revokeSubject("ada");
 
-  expect(await banned).toMatchObject([{ code: status.UNAUTHENTICATED }]);
-  const call = await chat("bob");
-  call.write("fail");
-  await once(call, "error");
-  expect((await child.exited).code).toBe(1);
-  expect(child.stderr).toContain("The handler's own fault");
-});
+    for (const error of banned)
+      expect(await error).toMatchObject([{ code: status.UNAUTHENTICATED }]);
+    const call = await chat("bob", ports[0]);
+    call.write("fail");
+    await once(call, "error");
+    expect((await child.exited).code).toBe(1);
+    expect(child.stderr).toContain("The handler's own fault");
+  },
+);
