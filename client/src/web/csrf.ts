@@ -1,6 +1,11 @@
 import { randomBytes } from "node:crypto";
 
-import { bytes, type OptionValidator, listOf } from "../options/option-validators.ts";
+import {
+  bytes,
+  fromPredicate,
+  type OptionValidator,
+  listOf,
+} from "../options/option-validators.ts";
 import { isSigned, sign } from "./signatures.ts";
 
 /*
@@ -19,13 +24,48 @@ export function isCrossOrigin(
   trustedOrigins: readonly string[],
 ): boolean {
   const origin = header("origin");
-  if (origin !== undefined && trustedOrigins.includes(origin)) return false;
   const site = header("sec-fetch-site");
-  if (site !== undefined) return site !== "same-origin" && site !== "none";
   // A request without either header is not from a browser, so it cannot carry a victim's cookies.
-  if (origin === undefined) return false;
-  return !URL.canParse(origin) || new URL(origin).host !== header("host");
+  const isOwn =
+    site === undefined
+      ? origin === undefined || isOriginOfHost(origin, header("host"))
+      : site === "same-origin" || site === "none";
+  return !isOwn && !isTrusted(origin, trustedOrigins);
 }
+
+/** Returns an origin as a browser sends it, without a default port. Undefined for any other text. */
+function parseOrigin(text: string): string | undefined {
+  const url = URL.parse(text);
+  // `url.origin` is "null" for an application's own scheme, such as capacitor://localhost.
+  const origin = url && `${url.protocol}//${url.host}`;
+  return origin !== null && [origin, `${origin}/`].includes(url?.href ?? "") ? origin : undefined;
+}
+
+/**
+ * A proxy may add its own port to `Host`. Port 80 also fits an HTTPS origin, because a load balancer
+ * before the proxy may have ended TLS. Port 443 never fits an HTTP origin.
+ */
+function isOriginOfHost(origin: string, host = ""): boolean {
+  const url = URL.parse(origin);
+  if (url === null) return false;
+  return (
+    url.host === host ||
+    url.host === URL.parse(`${url.protocol}//${host.replace(/:80$/, "")}`)?.host
+  );
+}
+
+function isTrusted(origin: string | undefined, trustedOrigins: readonly string[]): boolean {
+  if (origin === undefined) return false;
+  if (trustedOrigins.includes(origin)) return true;
+  const parsed = parseOrigin(origin);
+  return parsed !== undefined && trustedOrigins.some((each) => parseOrigin(each) === parsed);
+}
+
+export const trustedOrigin: OptionValidator<string> = fromPredicate(
+  "origins without a path, such as https://app.example.com. Wildcards are not supported, so list each origin",
+  (input): input is string =>
+    typeof input === "string" && /^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/.test(parseOrigin(input) ?? ""),
+);
 
 /** True for the methods that must not change state. */
 export function isSafeMethod(method: string): boolean {

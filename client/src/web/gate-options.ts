@@ -20,7 +20,7 @@ import {
   REQUIREMENTS,
   VALIDATE,
 } from "../validation/validate-options.ts";
-import { csrfSecrets } from "./csrf.ts";
+import { csrfSecrets, trustedOrigin } from "./csrf.ts";
 import type { ImportedCookie } from "./imported-cookie.ts";
 import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.ts";
 
@@ -125,8 +125,8 @@ export interface CsrfOptions<Native> {
    */
   readonly secrets?: readonly string[];
   /**
-   * Up to 256 other origins that may send requests, in lower case, such as
-   * `https://app.example.com`.
+   * Up to 256 other origins that may send requests, such as `https://app.example.com`. Wildcards
+   * are not supported.
    */
   readonly trustedOrigins?: readonly string[];
   /**
@@ -195,15 +195,11 @@ export function readRule(input: Rule = {}): Rule {
 
 /** Returns the validators of a gate's options. */
 export function gateOptionSchema<Native>(): Schema<GateOptions<Native>> {
-  const origin = matching(
-    /^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/,
-    "lower-case origins without a path, such as https://app.example.com",
-  );
   return {
     cookie: nested(COOKIE),
     csrf: nested<CsrfOptions<Native>>({
       secrets: notUndefined(csrfSecrets),
-      trustedOrigins: listOf(origin, 0, 256),
+      trustedOrigins: listOf(trustedOrigin, 0, 256),
       exempt: callback(),
     }),
     rotation: withRequired<RotationOptions<Native>>(["everyMs"], {

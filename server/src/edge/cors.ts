@@ -1,3 +1,5 @@
+import { isCrossOrigin } from "@coatcheck/client/cookies";
+
 import type { HeaderReader } from "./proxy-request.ts";
 
 /*
@@ -47,5 +49,11 @@ export function preflightHeaders(
 }
 
 function trustedOrigin(origins: CorsOrigins, header: HeaderReader): string | undefined {
-  return origins?.find((origin) => origin === header("origin"));
+  const origin = header("origin");
+  // Without the other headers, only a listed origin passes.
+  const isListed = !isCrossOrigin(
+    (name) => (name === "origin" ? origin : undefined),
+    origins ?? [],
+  );
+  return isListed ? origin : undefined;
 }

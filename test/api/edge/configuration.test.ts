@@ -26,7 +26,7 @@ describe("the edge's configuration file", () => {
     [{ cookie: { name: "session" } }, "begins with __Host-"],
     [{ cookie: { name: "__Host-id", domain: "shop.example" } }, "begins with __Secure-"],
     [{ cookie: { secure: false, partitioned: true } }, "Invalid cookie.secure"],
-    [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected lower-case origins"],
+    [{ csrf: { trusted_origins: ["shop.example/"] } }, "expected origins without a path"],
     [{ proxy: { method_header: ["X-A", "X-B"] } }, "proxy.method_header"],
     [{ proxy: { method_header: "X-A, X-B" } }, "one header name"],
     [{ proxy: { default_rule: "constructor" } }, "there is no rule of that name"],

@@ -41,6 +41,15 @@ describe("cors", () => {
     expect(await outcomeOf(auth("unknown", "", PREFLIGHT))).toBe("503 unavailable");
   });
 
+  it("trusts an origin that is listed with its default port", async () => {
+    const csrf = { trusted_origins: [`${APP}:443`] };
+    const { url } = await startEdgeDeployment({ ...CORS, csrf });
+
+    const { headers } = await fetch(`${url}/v1/me/user`, { method: "OPTIONS", headers: PREFLIGHT });
+
+    expect(headers.get("access-control-allow-origin")).toBe(APP);
+  });
+
   it("answers a preflight itself only for me and logout", async () => {
     const { url } = await startEdgeDeployment(CORS);
     async function statusOf(route: string, origin = APP): Promise<number> {
