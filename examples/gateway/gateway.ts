@@ -3,6 +3,7 @@
 import {
   checkpointRevision,
   effectOnSession,
+  type PresentedBinding,
   type Revision,
   type Session,
   SessionAuthorityError,
@@ -39,8 +40,12 @@ export class Gateway {
   }
 
   /** Registers a connection. Returns undefined, and closes it, if its token cannot be confirmed. */
-  async admit(socket: WebSocket, token: string): Promise<Connection | undefined> {
-    const result = await this.#sessions.validate(token);
+  async admit(
+    socket: WebSocket,
+    token: string,
+    binding: PresentedBinding,
+  ): Promise<Connection | undefined> {
+    const result = await this.#sessions.validate(token, { binding });
     if (result.kind !== "valid") {
       socket.close(result.kind === "invalid" ? ENDED : TRY_AGAIN);
       return undefined;
@@ -89,7 +94,7 @@ export class Gateway {
   }
 
   async #revalidate(connection: Connection, minRevision?: Revision): Promise<void> {
-    const options = { touch: false, ...(minRevision && { minRevision }) };
+    const options = { touch: false, binding: false, ...(minRevision && { minRevision }) } as const;
     const { kind } = await this.#sessions.validate(connection.token, options);
     if (kind !== "valid") this.#drop(connection, kind === "invalid" ? ENDED : TRY_AGAIN);
   }

@@ -34,7 +34,11 @@ function listen(): WebSocketServer {
   server.on("connection", (socket, request) => {
     socket.on("error", socket.terminate.bind(socket));
     const token = request.headers.authorization?.replace(/^Bearer /i, "") ?? "";
-    gateway.admit(socket, token).then(
+    const binding = {
+      ipAddress: request.socket.remoteAddress ?? null,
+      userAgent: request.headers["user-agent"] ?? null,
+    };
+    gateway.admit(socket, token, binding).then(
       (connection) => {
         if (connection !== undefined) serveTopics(connection, gateway, state);
       },

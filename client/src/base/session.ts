@@ -12,7 +12,7 @@ import type { Revision } from "./revision.ts";
  * - `revoked`: the session was revoked.
  * - `rotated`: the token was replaced by a newer one. Do not clear the user's cookie.
  * - `binding-mismatch`: the request's IP address, user agent or device id differs from one that the
- *   session's policy enforces.
+ *   session's policy enforces, or the call's `binding` lacks it.
  * - `insufficient-aal`: the session does not meet `minAal` or `requiredAmr`.
  * - `authentication-too-old`: the user authenticated more than `maxAuthAgeMs` ago, or at an unknown
  *   time.

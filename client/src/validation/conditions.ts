@@ -1,13 +1,14 @@
 import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 
 import { storableAddress, storableUserAgent } from "../base/device-limits.ts";
-import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.ts";
+import type { BindingField, BindingMode, Session, ValidationOutcome } from "../base/session.ts";
 import type { SessionSnapshot } from "../cache/entry-table.ts";
 import type { PresentedBinding } from "./validate-options.ts";
 
 /** The conditions of a call with every default filled in. */
 export interface ResolvedConditions {
   readonly audienceClientIds: readonly string[];
+  /** Undefined if the binding is not checked. */
   readonly binding: PresentedBinding | undefined;
   readonly minAal: number;
   readonly maxAuthAgeMs: number | undefined;
@@ -51,18 +52,23 @@ export function checkConditions(
   if (audienceClientIds.length > 0 && !audienceClientIds.includes(session.clientId)) {
     return { kind: "refused", outcome: "not-found" };
   }
-  const binding = compareBinding(snapshot, conditions.binding);
-  const { mismatches } = binding;
+  const { binding } = conditions;
+  const mismatches = differingFields(session, binding, "enforce");
   if (mismatches.length > 0) return { kind: "refused", outcome: "binding-mismatch", mismatches };
   if (lacksLogin) return ANONYMOUS;
-  const hasMethods = conditions.requiredAmr.every((method) => session.amr.includes(method));
-  if (session.aal < conditions.minAal || !hasMethods) {
+  if (session.aal < conditions.minAal || !hasMethods(session, conditions.requiredAmr)) {
     return { kind: "refused", outcome: "insufficient-aal" };
   }
   if (!isRecent(snapshot.authenticationAgeMs, conditions.maxAuthAgeMs, ageMs)) {
     return { kind: "refused", outcome: "authentication-too-old" };
   }
-  return { kind: "met", bindingWarnings: binding.warnings };
+  const bindingWarnings = differingFields(session, binding, "warn");
+  return bindingWarnings.length === 0 ? MET : { kind: "met", bindingWarnings };
+}
+
+function hasMethods({ amr }: Session, required: readonly string[]): boolean {
+  for (const method of required) if (!amr.includes(method)) return false;
+  return true;
 }
 
 function isRecent(
@@ -74,34 +80,26 @@ function isRecent(
   return authenticationAgeMs !== undefined && authenticationAgeMs + ageMs <= maxAuthAgeMs;
 }
 
-function compareBinding(
-  { session }: SessionSnapshot,
-  presented: ResolvedConditions["binding"],
-): { readonly mismatches: readonly BindingField[]; readonly warnings: readonly BindingField[] } {
-  const { bindingPolicy, device } = session;
-  const isOff =
-    bindingPolicy.ipAddress === "off" &&
-    bindingPolicy.userAgent === "off" &&
-    bindingPolicy.deviceId === "off";
-  if (presented === undefined || isOff) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };
-  const fields: readonly (readonly [BindingField, BindingMode, () => boolean])[] = [
-    [
-      "ip_address",
-      bindingPolicy.ipAddress,
-      () => isSameClientAddress(storableAddress(presented.ipAddress ?? ""), session),
-    ],
-    [
-      "user_agent",
-      bindingPolicy.userAgent,
-      () => isSameString(storableUserAgent(presented.userAgent ?? ""), device.userAgent),
-    ],
-    ["device_id", bindingPolicy.deviceId, () => isSameString(presented.deviceId ?? "", device.id)],
-  ];
-  const differing = fields.filter(([, mode, isSame]) => mode !== "off" && !isSame());
-  return {
-    mismatches: differing.filter(([, mode]) => mode === "enforce").map(([field]) => field),
-    warnings: differing.map(([field]) => field),
-  };
+/** Lists the fields in this mode that differ. If none does, it allocates nothing for a cache hit. */
+function differingFields(
+  session: Session,
+  presented: PresentedBinding | undefined,
+  mode: BindingMode,
+): readonly BindingField[] {
+  let fields = NO_FIELDS;
+  if (presented === undefined) return fields;
+  const { bindingPolicy: policy, device } = session;
+  const { ipAddress, userAgent, deviceId } = presented;
+  if (policy.ipAddress === mode && !isSameClientAddress(storableAddress(ipAddress ?? ""), session))
+    fields = [...fields, "ip_address"];
+  if (
+    policy.userAgent === mode &&
+    !isSameString(storableUserAgent(userAgent ?? ""), device.userAgent)
+  )
+    fields = [...fields, "user_agent"];
+  if (policy.deviceId === mode && !isSameString(deviceId ?? "", device.id))
+    fields = [...fields, "device_id"];
+  return fields;
 }
 
 /** Compares two strings. A value that the request did not present never matches (S-11). */
@@ -109,10 +107,7 @@ function isSameString(input: string, stored: string): boolean {
   return input !== "" && input === stored;
 }
 
-function isSameClientAddress(
-  input: string,
-  { bindingPolicy, device }: SessionSnapshot["session"],
-): boolean {
+function isSameClientAddress(input: string, { bindingPolicy, device }: Session): boolean {
   const prefixes = { v4: bindingPolicy.ipPrefixV4, v6: bindingPolicy.ipPrefixV6 };
   return input !== "" && isSameAddress(input, device.ipAddress, prefixes);
 }

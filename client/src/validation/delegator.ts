@@ -20,7 +20,6 @@ import {
   type AdapterValidateOptions,
   type Conditions,
   OUTAGE_MAX_MS,
-  RECHECK,
   TOKEN_PROOF,
   VALIDATE,
 } from "./validate-options.ts";
@@ -125,7 +124,7 @@ export class Delegator {
     const { audience: names, lifetimeMs } = options;
     const audience = [...(names ?? readArgument(names, "audience", DELEGATE.audience))].sort();
     const request = input[ADAPTER_REQUEST];
-    const given = Object.assign(options, { tenantId }, RECHECK);
+    const given = Object.assign(options, { tenantId, touch: false, allowAnonymous: true });
     const [{ validation, sourceEntry }, credential] = await this.#validate(token, given, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);

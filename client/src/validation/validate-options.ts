@@ -5,6 +5,7 @@ import {
   authMethods,
   name,
   notUndefined,
+  type OptionValidator,
   untrustedString,
   signal,
   stringList,
@@ -23,6 +24,13 @@ const BINDING: Schema<PresentedBinding> = {
   userAgent: untrustedString,
   deviceId: untrustedString,
 };
+
+const presentedBinding = nested(BINDING);
+const bindingOrFalse: OptionValidator<PresentedBinding | false> = Object.assign(
+  (input: unknown, option: string, siblings?: object) =>
+    input !== false && presentedBinding(input, option, siblings),
+  { members: BINDING },
+);
 
 /** The key of a web adapter's `maxStaleOnErrorMs`. A fake of the client ignores it. */
 export const OUTAGE_MAX_MS = Symbol("an adapter's maxStaleOnErrorMs");
@@ -52,7 +60,7 @@ type ValidateBody = (
 export const VALIDATE_BODIES = new WeakMap<object, ValidateBody>();
 
 /** The options with which the SDK checks a user's or a guest's token for its own purposes. */
-export const RECHECK: ValidateOptions = { touch: false, allowAnonymous: true };
+export const RECHECK: ValidateOptions = { touch: false, allowAnonymous: true, binding: false };
 
 export const REQUIREMENTS: Schema<Requirements> = {
   minAal: notUndefined(integer(0, 3)),
@@ -69,7 +77,7 @@ const REVISION: Schema<Revision> = {
 export const VALIDATE: Schema<ValidateOptions> = {
   tenantId: notUndefined(name),
   audienceClientIds: notUndefined(stringList(1, AUDIENCE_MAX)),
-  binding: nested(BINDING),
+  binding: bindingOrFalse,
   requirements: nested(REQUIREMENTS),
   allowAnonymous: flag,
   touch: flag,
@@ -122,7 +130,7 @@ export interface Requirements {
 
 /**
  * Additional checks on the session, which the SDK evaluates on every validation, including cache
- * hits. Omit the key of a check that you do not need. Setting a requirement or `audienceClientIds`
+ * hits. Omit the key of a requirement that you do not need. Setting a requirement or `audienceClientIds`
  * to `undefined` is an error, because a missing value would otherwise turn the check off unnoticed.
  */
 export interface Conditions {
@@ -131,8 +139,12 @@ export interface Conditions {
    * id is `not-found`.
    */
   readonly audienceClientIds?: readonly string[];
-  /** The request's device data. If it is omitted, the binding is not checked. */
-  readonly binding?: PresentedBinding;
+  /**
+   * The request's device data. Without it, a session whose policy enforces a binding is
+   * `binding-mismatch`. Pass `false` to skip the check if no device presents the token, as in a job
+   * or when you check an open connection again.
+   */
+  readonly binding?: PresentedBinding | false;
   /** Requirements on the strength and age of the user's authentication. */
   readonly requirements?: Requirements;
 }

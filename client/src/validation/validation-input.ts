@@ -70,6 +70,15 @@ export interface ValidationInput {
 
 const NO_OPTIONS: ValidateOptions = {};
 
+/** The conditions of a call that states none. Its empty binding fails any field that is enforced. */
+const DEFAULT_CONDITIONS: ResolvedConditions = {
+  audienceClientIds: [],
+  binding: {},
+  minAal: 0,
+  maxAuthAgeMs: undefined,
+  requiredAmr: [],
+};
+
 /**
  * Parses a validation's arguments, or returns the result directly if the token is missing or
  * malformed. The token is untrusted input and never causes an exception, but an invalid option
@@ -113,7 +122,7 @@ export function parseValidationInput(
     signedSession: isDelegated && isText(signedSession) ? signedSession : undefined,
     touch: !isDelegated && (options.touch ?? true),
     allowsAnonymous: options.allowAnonymous === true,
-    conditions: input === undefined ? undefined : conditionsOf(options, isDelegated),
+    conditions: conditionsOf(options, isDelegated),
     minRevision: options.minRevision,
     versionHint: options.versionHint ?? 0,
     skipsCache: false,
@@ -170,21 +179,31 @@ export function isOtherTenant(input: ValidationInput, tenantId: string): boolean
   return input.tenantId !== tenantId && input.tenantId !== undefined;
 }
 
+/** False for the default conditions, which must not cost every cache miss a separate touch. */
+export function statesConditions({ conditions }: ValidationInput): boolean {
+  return conditions !== undefined && conditions !== DEFAULT_CONDITIONS;
+}
+
 function isText(value: unknown): value is string {
   return typeof value === "string" && value !== "";
 }
 
 function conditionsOf(input: Conditions, isDelegated: boolean): ResolvedConditions | undefined {
-  const { audienceClientIds = [], requirements } = input;
-  const binding = isDelegated ? undefined : input.binding;
-  if (audienceClientIds.length === 0 && binding === undefined && requirements === undefined) {
-    return undefined;
+  const {
+    audienceClientIds,
+    requirements,
+    binding: presented = DEFAULT_CONDITIONS.binding,
+  } = input;
+  const binding = isDelegated || presented === false ? undefined : presented;
+  if (audienceClientIds === undefined && requirements === undefined) {
+    if (binding === undefined) return undefined;
+    if (binding === DEFAULT_CONDITIONS.binding) return DEFAULT_CONDITIONS;
   }
   return {
-    audienceClientIds,
+    audienceClientIds: audienceClientIds ?? DEFAULT_CONDITIONS.audienceClientIds,
     binding,
     minAal: requirements?.minAal ?? 0,
     maxAuthAgeMs: requirements?.maxAuthAgeMs,
-    requiredAmr: requirements?.requiredAmr ?? [],
+    requiredAmr: requirements?.requiredAmr ?? DEFAULT_CONDITIONS.requiredAmr,
   };
 }

@@ -48,6 +48,7 @@ import {
   isOtherTenant,
   keyOf,
   parseValidationInput,
+  statesConditions,
   type ValidationInput,
   type FollowTarget,
   type TenantScope,
@@ -408,7 +409,7 @@ export class Validator {
       wasCancelledByCacheHit: false,
     };
     // A call with conditions counts as activity only after the conditions have passed.
-    const countsAsTouch = input.touch && input.conditions === undefined;
+    const countsAsTouch = input.touch && !statesConditions(input);
     const flight = {
       sendState,
       countsAsTouch,

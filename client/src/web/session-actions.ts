@@ -243,6 +243,7 @@ export class SessionActions<Native> implements RequestSession {
       // The report of this request's activity may still be pending, and names the replaced token.
       const touched = sessions.validate(rotation.token, {
         allowAnonymous: true,
+        binding: false,
         touch: !this.#state.isPassive,
       });
       const issued = this.#adopt(rotation, "shared");

@@ -245,7 +245,7 @@ async function needsAddress(
     readBearerToken(header("authorization")) ??
     new SessionCookies(gateOptions.cookie).read(header("cookie"));
   // The mismatch does not name its field, so read the session's policy.
-  const options = { touch: false, allowAnonymous: true };
+  const options = { touch: false, allowAnonymous: true, binding: false } as const;
   const unbound = await sessions.tenant(tenantId).validate(token, options);
   return unbound.kind !== "valid" || unbound.session.bindingPolicy.ipAddress === "enforce";
 }

@@ -17,6 +17,7 @@ import {
   gateOf,
   rotated,
   startDelegating,
+  UNBOUND,
 } from "../../kit/deployment/delegation.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 
@@ -33,7 +34,7 @@ async function start(options: GateOptions<unknown> = {}) {
   async function stayActive(minutes: number) {
     for (let leftMs = minutes * MINUTE; leftMs > 0; leftMs -= 20 * MINUTE) {
       await clock.advance(Math.min(leftMs, 20 * MINUTE));
-      await gateway.validate(token);
+      await gateway.validate(token, UNBOUND);
       await clock.advance(0);
     }
   }
@@ -335,7 +336,7 @@ describe("a long-lived request", () => {
     async (cause) => {
       const rotation = cause === "its own rotation" ? { rotation: { everyMs: MINUTE } } : {};
       const { clock, gateway, admit, token, session } = await start(rotation);
-      await gateway.validate(token);
+      await gateway.validate(token, UNBOUND);
       await clock.advance(2 * MINUTE);
       if (cause === "an update") await gateway.update(session.sessionId, { set: { cart: "hat" } });
       if (cause === "a delegation token")

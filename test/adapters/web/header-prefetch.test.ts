@@ -10,6 +10,7 @@ import {
   createUsers,
   gateOf,
   rotated,
+  UNBOUND,
 } from "../../kit/deployment/delegation.ts";
 import {
   CHAIN,
@@ -123,7 +124,7 @@ describe("a gateway's cache miss", () => {
 
     // A hint that the cache cannot meet causes a miss, and the session is unchanged.
     for (let count = 0; count < 20; count += 1) {
-      await gateway.validate(token, { versionHint: session.version + 1 + count });
+      await gateway.validate(token, { ...UNBOUND, versionHint: session.version + 1 + count });
       await headersOf(token);
     }
 

@@ -4,7 +4,14 @@ import { IssuedTokens } from "#client/validation/issued-tokens.ts";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { afterEach, describe, expect, it, vi } from "vitest";
 
-import { ADA, CALLERS, countCalls, delegated, gateOf } from "../../kit/deployment/delegation.ts";
+import {
+  ADA,
+  CALLERS,
+  countCalls,
+  delegated,
+  gateOf,
+  UNBOUND,
+} from "../../kit/deployment/delegation.ts";
 import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.ts";
 
 const KIB = 1_024;
@@ -75,11 +82,11 @@ describe("a gateway's tokens", () => {
   it("do not push a session that is in use out of the cache", async () => {
     const { client, gateway, pass } = await start({ cacheBytesMax: 128 * KIB });
     const { token } = await gateway.create({ ...ADA, attributes: { notes: "x".repeat(4_000) } });
-    await client.validate(token);
+    await client.validate(token, UNBOUND);
 
     for (let count = 0; count < 150; count += 1) {
       await pass(1, 4_000);
-      expect(await client.validate(token)).toMatchObject({ source: "cache" });
+      expect(await client.validate(token, UNBOUND)).toMatchObject({ source: "cache" });
     }
   });
 

@@ -5,7 +5,14 @@ import { forwardingHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
 import { keyedCaller } from "../../kit/deployment/callers.ts";
-import { ADA, CALLERS, createUser, createUsers, rotated } from "../../kit/deployment/delegation.ts";
+import {
+  ADA,
+  CALLERS,
+  createUser,
+  createUsers,
+  rotated,
+  UNBOUND,
+} from "../../kit/deployment/delegation.ts";
 import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 
@@ -307,7 +314,7 @@ describe("a signed session is ignored", () => {
     const { signedSession } = optionsOf(headers);
 
     const refused = await orders.validate(tokenOf(headers), { signedSession });
-    const own = await orders.validate(token, optionsOf(headers));
+    const own = await orders.validate(token, { ...optionsOf(headers), ...UNBOUND });
 
     expect([refused, own]).toMatchObject([{ outcome: "malformed" }, { source: "authority" }]);
     expect(usageOf(orders)).toEqual({ used: 0, misses: 1 });
@@ -365,7 +372,7 @@ describe("acceptance stops", () => {
     const { client, admit } = await replica();
     await admit(await headersOf());
     const other = await createUser(issuer);
-    await client.validate(other.token);
+    await client.validate(other.token, UNBOUND);
 
     reconfigure({ ids: ["two"], write: "two" });
     await clock.advance(SYNC_MS);

@@ -32,7 +32,7 @@ describe("a user agent of any length", () => {
     const userAgent = `${"Mozilla/5.0 ".repeat(60)}tail`;
     const device = { userAgent };
     const { token, session } = await service.create({ subject: "ua", policy: "agent", device });
-    await warmCache(service, token.reveal());
+    await warmCache(service, token.reveal(), { binding: false });
 
     expect(session.device.userAgent).toBe(userAgent.slice(0, 512));
     for (const [presented, kind] of [
@@ -123,7 +123,7 @@ describe("an address in any notation", () => {
       const [policy, atCreation, presented, isSame] = row;
       const device = { ipAddress: atCreation };
       const { token } = await service.create({ subject: `ip-${policy}`, policy, device });
-      await warmCache(service, token.reveal());
+      await warmCache(service, token.reveal(), { binding: false });
 
       const sdkResult = await service.validate(token, { binding: { ipAddress: presented } });
       const binding = { ipAddress: presented, userAgent: "", deviceId: "" };

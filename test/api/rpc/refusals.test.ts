@@ -77,12 +77,12 @@ describe("a refusal that the SDK finds", () => {
   it("is counted by its outcome if it is routine", async () => {
     const { token, session } = await issuer.create({ device: HOME, clientId: "web" });
     await sdk.ready();
-    expect(await sdk.validate(token)).toMatchObject({ kind: "valid" });
+    expect(await sdk.validate(token, { binding: false })).toMatchObject({ kind: "valid" });
 
-    await sdk.validate(token, { requirements: { minAal: 3 } });
+    await sdk.validate(token, { binding: false, requirements: { minAal: 3 } });
     await sdk.validate(token, { audienceClientIds: ["tv"] });
     await issuer.revoke({ target: { $case: "sessionId", value: session?.sessionId ?? "" } });
-    await eventually(() => sdk.peek(token)?.kind === "invalid");
+    await eventually(() => sdk.peek(token, { binding: false })?.kind === "invalid");
     await sdk.close();
 
     const numbers = await refusalCounts();

@@ -8,6 +8,7 @@ import {
   createUsers,
   delegated,
   delegatingConfiguration,
+  UNBOUND,
 } from "../../kit/deployment/delegation.ts";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 import { endWith, startMethodProxy } from "../../kit/network/method-proxy.ts";
@@ -27,7 +28,7 @@ async function start(count: number, denied = /^$/) {
   const gateway = deployment.sdk(proxy.address, { clock, serviceKey: CALLERS.gateway.key });
   await gateway.ready();
   const users = await createUsers(gateway, count);
-  await Promise.all(users.map(({ token }) => gateway.validate(token)));
+  await Promise.all(users.map(({ token }) => gateway.validate(token, UNBOUND)));
   async function exchangeAll(terms = {}, first = terms) {
     const results = await Promise.allSettled(
       users.map(({ token }, index) => delegated(gateway, token, index === 0 ? first : terms)),

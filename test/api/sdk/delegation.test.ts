@@ -19,6 +19,7 @@ import {
   delegated,
   rotated,
   startDelegating,
+  UNBOUND,
 } from "../../kit/deployment/delegation.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
 import { eventually } from "../../kit/time/eventually.ts";
@@ -99,13 +100,13 @@ describe("a receiver", () => {
   it("shares one entry between the session's own token and its delegation tokens", async () => {
     const { clock, gateway, orders, token, job } = await start();
     await clock.advance(3_000);
-    await orders.validate(token);
+    await orders.validate(token, UNBOUND);
 
     const second = await delegated(gateway, token, HOUR);
     await check(orders, second);
 
     for (const each of [token, job, second])
-      expect(summary(orders.peek(each, ACCEPT))).toBe("cache");
+      expect(summary(orders.peek(each, { ...ACCEPT, ...UNBOUND }))).toBe("cache");
     expect(orders.status().entries).toBe(1);
   });
 
@@ -113,7 +114,9 @@ describe("a receiver", () => {
     const { clock, gateway, orders, token, job } = await start();
     await gateway.rotate(token, { trigger: "periodic" });
     await clock.advance(3_000);
-    expect(await orders.validate(token, { touch: false })).toMatchObject({ superseded: true });
+    expect(await orders.validate(token, { ...UNBOUND, touch: false })).toMatchObject({
+      superseded: true,
+    });
     expect(orders.peek(job, ACCEPT)).toMatchObject({ superseded: false });
 
     await check(orders, await delegated(gateway, token, HOUR));
@@ -160,14 +163,14 @@ describe("a receiver", () => {
 
   it("ends a cached token at its expiry, and retains the entry for the others", async () => {
     const { clock, orders, token, job } = await start({ lifetimeMs: 10_000 });
-    await orders.validate(token);
+    await orders.validate(token, UNBOUND);
 
     await clock.advance(9_900);
     expect(orders.peek(job, ACCEPT)).toMatchObject({ kind: "valid", holdsForMs: 100 });
     await clock.advance(100);
 
     expect(await check(orders, job)).toBe("expired-absolute");
-    expect(summary(orders.peek(token))).toBe("cache");
+    expect(summary(orders.peek(token, UNBOUND))).toBe("cache");
   });
 
   it("returns a stale result only for a verified token, and only until it expires", async () => {
@@ -354,7 +357,9 @@ describe("an issuer", () => {
     const { gateway, token } = await startDelegating();
 
     const results = await Promise.all(
-      Array.from({ length: 200 }, () => gateway.delegate(token, { audience: ["orders"] })),
+      Array.from({ length: 200 }, () =>
+        gateway.delegate(token, { ...UNBOUND, audience: ["orders"] }),
+      ),
     );
 
     expect(new Set(results.map((result) => result.kind === "delegated" && result.token)).size).toBe(

@@ -4,12 +4,18 @@ import type { Validation } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { ADA, delegated, rotated, startDelegating } from "../../kit/deployment/delegation.ts";
+import {
+  ADA,
+  delegated,
+  rotated,
+  startDelegating,
+  UNBOUND,
+} from "../../kit/deployment/delegation.ts";
 import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 
 const GUEST = { anonymous: true, device: ADA.device, attributes: { cart: "hat" } } as const;
-const ALLOW = { allowAnonymous: true };
+const ALLOW = { ...UNBOUND, allowAnonymous: true };
 /** It has no session, so no code can read the guest's data by mistake. */
 const REFUSED = { kind: "invalid", outcome: "anonymous" };
 
@@ -29,28 +35,28 @@ describe("a guest", () => {
     const service = await connect("orders", { tenantIds: ["acme", "other"] });
     const acme = service.tenant("acme");
 
-    expect(await service.validateAnyTenant(guest)).toEqual(REFUSED);
-    expect(await service.validateAnyTenant(guest)).toEqual(REFUSED);
-    expect(acme.peek(guest)).toEqual(REFUSED);
+    expect(await service.validateAnyTenant(guest, UNBOUND)).toEqual(REFUSED);
+    expect(await service.validateAnyTenant(guest, UNBOUND)).toEqual(REFUSED);
+    expect(acme.peek(guest, UNBOUND)).toEqual(REFUSED);
     for (const options of [
       {},
       { allowAnonymous: false },
       { versionHint: 9 },
       { binding: ADA.device },
     ])
-      expect(await acme.validate(guest, options)).toEqual(REFUSED);
+      expect(await acme.validate(guest, { ...UNBOUND, ...options })).toEqual(REFUSED);
 
     expect(service.status().counters.misses).toBe(1);
   });
 
   it("is accepted with allowAnonymous from the entry that a refusal has cached", async () => {
     const { orders, guest } = await start();
-    await orders.validate(guest);
+    await orders.validate(guest, UNBOUND);
 
     expect(orders.peek(guest, ALLOW)).toMatchObject({ kind: "valid", source: "cache" });
     expect(cartOf(await orders.validate(guest, ALLOW))).toBe("hat");
     expect(cartOf(await orders.validateAnyTenant(guest, ALLOW))).toBe("hat");
-    expect(await orders.validate(guest)).toEqual(REFUSED);
+    expect(await orders.validate(guest, UNBOUND)).toEqual(REFUSED);
   });
 
   it.for([true, false])(
@@ -59,7 +65,7 @@ describe("a guest", () => {
       const { orders, guest } = await start();
 
       const calls = [first, !first].map((allowAnonymous) =>
-        orders.validate(guest, { allowAnonymous }),
+        orders.validate(guest, { ...UNBOUND, allowAnonymous }),
       );
 
       expect(orders.status().inFlight).toBe(1);
@@ -76,7 +82,7 @@ describe("a guest", () => {
     await authority.close();
     await clock.advance(10_000);
 
-    expect(await orders.validate(guest, stale)).toEqual(REFUSED);
+    expect(await orders.validate(guest, { ...stale, ...UNBOUND })).toEqual(REFUSED);
     expect(orders.status().counters.staleAccepts).toBe(0);
     expect(await orders.validate(guest, { ...stale, ...ALLOW })).toMatchObject({ kind: "stale" });
   });
@@ -84,7 +90,9 @@ describe("a guest", () => {
   it("is asked to log in and not to step up, but fails the audience and binding first", async () => {
     const { orders, guest } = await start();
 
-    expect(await orders.validate(guest, { requirements: { minAal: 2 } })).toEqual(REFUSED);
+    expect(await orders.validate(guest, { ...UNBOUND, requirements: { minAal: 2 } })).toEqual(
+      REFUSED,
+    );
     expect(await orders.validate(guest, { audienceClientIds: ["tv"] })).toMatchObject({
       outcome: "not-found",
     });
@@ -95,8 +103,8 @@ describe("a guest", () => {
 
   it("is not reported to the authority as a refusal", async () => {
     const { orders, guest } = await start();
-    await orders.validate(guest);
-    await orders.validate(guest);
+    await orders.validate(guest, UNBOUND);
+    await orders.validate(guest, UNBOUND);
 
     await orders.close();
 
@@ -148,7 +156,9 @@ describe("a guest", () => {
 
     const login = await gateway.rotate(renewed, { trigger: "login", bindSubject: "ada" });
 
-    expect(cartOf(await orders.validate(login.kind === "rotated" ? login.token : ""))).toBe("coat");
+    expect(
+      cartOf(await orders.validate(login.kind === "rotated" ? login.token : "", UNBOUND)),
+    ).toBe("coat");
     await eventually(() => signal.aborted);
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });

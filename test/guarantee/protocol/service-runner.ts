@@ -359,7 +359,7 @@ function optionsOf(directive: Directive): ValidateOptions {
     ...(tenantId === undefined ? {} : { tenantId }),
     touch: !directive.has("peek"),
     ...(minRevision === undefined ? {} : { minRevision }),
-    ...(ipAddress === undefined ? {} : { binding: { ipAddress } }),
+    binding: ipAddress !== undefined && { ipAddress },
     ...(Object.keys(requirements).length === 0 ? {} : { requirements }),
     ...(versionHint === undefined ? {} : { versionHint }),
     maxStaleOnErrorMs: directive.time("stale") ?? 0,

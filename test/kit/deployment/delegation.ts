@@ -26,6 +26,8 @@ export const ADA = {
   device: { userAgent: "Firefox" },
   attributes: { role: "admin" },
 };
+/** The options of a validation that has no device to present. */
+export const UNBOUND = { binding: false } as const;
 const FIRST_KEY: Keys = { ids: ["one"], write: "one" };
 
 /** Returns a configuration with delegation keys, whose sessions are bound to their user agent. */
@@ -47,7 +49,11 @@ export async function delegated(
   token: TokenLike,
   options: Partial<DelegateOptions> = {},
 ) {
-  const result = await gateway.delegate(token, { audience: ["orders"], ...options });
+  const result = await gateway.delegate(token, {
+    audience: ["orders"],
+    binding: false,
+    ...options,
+  });
   if (result.kind === "invalid") throw new Error(`The token is ${result.outcome}`);
   return result.token.reveal();
 }

@@ -6,7 +6,13 @@ import type { SessionClient, SessionClientOptions, Token } from "@coatcheck/clie
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../../kit/deployment/delegation.ts";
+import {
+  ADA,
+  CALLERS,
+  delegatingConfiguration,
+  gateOf,
+  UNBOUND,
+} from "../../kit/deployment/delegation.ts";
 import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.ts";
 import type { Keys } from "../../kit/deployment/encryption-keys.ts";
 import { CHAIN, usageOf } from "../../kit/deployment/signed-sessions.ts";
@@ -104,7 +110,8 @@ async function startSystem(
       { target = instance, ...more }: ReceiverOptions = {},
     ) {
       const client = await connect(target, "orders", more);
-      if (marker !== undefined) await eventually(() => client.peek(marker)?.kind === "invalid");
+      if (marker !== undefined)
+        await eventually(() => client.peek(marker, UNBOUND)?.kind === "invalid");
       return { client, outcome: outcomeAt(client) };
     },
   };
@@ -219,7 +226,9 @@ describe("a new receiver", () => {
     const reported: unknown[] = [];
     client.onRevoked(({ target }) => reported.push(target), { onGap: (gap) => reported.push(gap) });
     await client.ready();
-    await eventually(() => client.peek(first)?.kind === "invalid" && client.status().isStreaming);
+    await eventually(
+      () => client.peek(first, UNBOUND)?.kind === "invalid" && client.status().isStreaming,
+    );
 
     const { session } = await gateOf(client, { acceptDelegation: true })(live.headers);
     await system.gateway.revoke({ token: later.token });
@@ -291,7 +300,7 @@ describe("a new receiver", () => {
 
     await system.mark();
     const last = await system.mark();
-    await eventually(() => client.peek(last)?.kind === "invalid");
+    await eventually(() => client.peek(last, UNBOUND)?.kind === "invalid");
 
     expect(await outcome(ended)).toBe("revoked");
     expect(usageOf(client)).toEqual({ used: 0, misses: 1, "below-floor": 1 });

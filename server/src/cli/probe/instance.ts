@@ -22,8 +22,8 @@ const WARM_PAUSE_MS = 50;
 /** The polling interval of the cache, which is the resolution of the measurement. */
 const POLL_INTERVAL_MS = 1;
 
-/** Polling must not count as session activity. */
-const NO_TOUCH = { touch: false } as const;
+/** Polling must not count as session activity, and has no device that a policy could bind. */
+const POLL = { touch: false, binding: false } as const;
 
 class CachePoller {
   readonly #options: ServiceOptions;
@@ -62,8 +62,8 @@ class CachePoller {
   async #warmCache(token: string): Promise<void> {
     const endMs = machineNowMs() + WARM_TIMEOUT_MS;
     for (;;) {
-      const answer = await this.#service.validate(token, NO_TOUCH);
-      if (this.#service.peek(token, NO_TOUCH)?.kind === "valid") return;
+      const answer = await this.#service.validate(token, POLL);
+      if (this.#service.peek(token, POLL)?.kind === "valid") return;
       if (machineNowMs() > endMs) throw new Error(this.#describeCacheMiss(answer));
       await sleep(WARM_PAUSE_MS);
     }
@@ -87,7 +87,7 @@ class CachePoller {
     let acceptedAtMs = 0;
     for (;;) {
       const polledAtMs = machineNowMs();
-      const kind = this.#service.peek(token, NO_TOUCH)?.kind;
+      const kind = this.#service.peek(token, POLL)?.kind;
       if (kind === "valid") acceptedAtMs = polledAtMs;
       if (kind === "invalid") return { acceptedAtMs, memory: "knows" };
       if (polledAtMs >= until.ms) {
