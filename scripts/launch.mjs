@@ -15,6 +15,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { constants } from "node:os";
 
 import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
+import { findPlatformProblem, findSourceProblem, NEEDS_POSIX } from "./launch/node-support.mjs";
 import { provideRedis } from "./launch/redis.mjs";
 import { messageOf, report, ROOT, runStep } from "./launch/staging.mjs";
 import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
@@ -59,6 +60,9 @@ function main(args, hasSelection) {
     prepare();
     return;
   }
+  refuseIf(findPlatformProblem());
+  // The other tools are JavaScript, but the tests start processes from the source.
+  if (first !== "--bin" || rest[0] === "vitest") refuseIf(findSourceProblem());
   // Redis comes first, so that a machine that cannot get it fails before the long install.
   if (option === "--redis") requireRedis(hasSelection);
   installDependencies(only?.split(",").filter(Boolean));
@@ -87,6 +91,11 @@ function refuseUnsupportedNode() {
   }
 }
 
+/** @param {string | undefined} problem */
+function refuseIf(problem) {
+  if (problem !== undefined) fail(problem);
+}
+
 // npm runs `prepare` after an install in the clone, which needs no build, and before it packs the
 // repository, as it does for a project that depends on the git URL.
 function prepare() {
@@ -96,6 +105,7 @@ function prepare() {
     writeStamp();
     return;
   }
+  refuseIf(findPlatformProblem());
   // `npm start` installs no compiler.
   if (hasStamp()) installDependencies(["build"]);
   if (!existsSync(`${ROOT}node_modules/.bin/tsc`)) {
@@ -124,8 +134,12 @@ function toolArgs([tool = "", ...args]) {
  */
 function becomeNode(nodeArgs) {
   const node = process.execPath;
-  if (process.execve === undefined) fail("The npm scripts need a POSIX system, such as WSL");
-  process.execve(node, [node, ...nodeArgs]);
+  if (process.execve === undefined) fail(NEEDS_POSIX);
+  try {
+    process.execve(node, [node, ...nodeArgs]);
+  } catch (error) {
+    fail(`Cannot start ${node}: ${messageOf(error)}. ${NEEDS_POSIX}`);
+  }
 }
 
 /** Process 1 receives only the signals that it handles, and no listener runs during an install. */
