@@ -158,7 +158,7 @@ describe("a Redis that restarts from a snapshot alone, S-37", () => {
     await untilServing(await start(replica));
   });
 
-  it("is accepted if the setting cannot be read", async () => {
+  it("is accepted before its first snapshot if the setting cannot be read", async () => {
     const server = await deployment.startRedis({ config: SNAPSHOTS });
 
     await untilServing(await start(await without("config", server)));

@@ -146,11 +146,11 @@ describe("the store's preflight check of Redis", () => {
 
     await store.start();
 
-    expect(warnings(log)).toBe(
-      "Redis may not be safe for storing sessions: part of its configuration is unknown " +
-        "(CONFIG GET is denied or incomplete). Grant the Redis user +config|get, or check with " +
-        "your provider",
-    );
+    expect(warnings(log).split("; ")).toEqual([
+      expect.stringMatching(/^Redis may not be safe for storing sessions: persistence: /),
+      "part of its configuration is unknown (CONFIG GET is denied or incomplete). Grant the " +
+        "Redis user +config|get, or check with your provider",
+    ]);
   });
 
   it("does not take a lost connection for a denied CONFIG", async () => {

@@ -64,7 +64,7 @@ export function declaredWindowOf(
 }
 
 /** True if the node continues the replication history of another primary. */
-function wasPromoted({ info }: PrimaryState): boolean {
+export function wasPromoted({ info }: PrimaryState): boolean {
   return !/^0*$/.test(info.get("master_replid2") ?? "");
 }
 

@@ -11,13 +11,15 @@ export interface Finding {
   /** The address of the node, if there are several. `detail` then begins with it. */
   readonly node?: string;
   /** The reason for a warning or failure, if the authority treats it specially. */
-  readonly cause?: "config-denied" | "config-withheld" | "snapshots-only";
+  readonly cause?: "config-denied" | "config-withheld" | "snapshots-only" | "loading";
   /** True for a failure that the operator has turned into a warning. */
   readonly isOverridden?: boolean;
   /** True if the failure can end at any moment without a change of settings. */
   readonly isTemporary?: boolean;
   /** True for a warning that never affects the exit code. */
   readonly isAdvice?: boolean;
+  /** True for a warning that an instance logs too. */
+  readonly isLogged?: boolean;
 }
 
 export function ok(check: string, detail: string): Finding {

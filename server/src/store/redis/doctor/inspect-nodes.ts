@@ -11,6 +11,7 @@ import { checkClock } from "./clock.ts";
 import { checkDeclaration, checkDurability } from "./declared-replicas.ts";
 import { inspectFailover } from "./failover.ts";
 import { at, type Finding, warn } from "./finding.ts";
+import { takesPartInReplication } from "./known-replication.ts";
 import { checkEviction, checkListpack, checkMemory } from "./memory.ts";
 import { type NodeState, readNodeState } from "./node-state.ts";
 import { checkPersistence } from "./persistence.ts";
@@ -74,7 +75,11 @@ async function inspectNode(
   const { clock, mode, skippedChecks = [] } = inspected;
   const state = mode.complete(await readNodeState(node, clock));
   mode.declaration?.record(state.replicas);
-  const found = [...checkNode(state, inspected), ...(await inspectFailover(state, inspected))];
+  const isReplicated = await takesPartInReplication(node, state, inspected);
+  const found = [
+    ...checkNode(state, inspected, isReplicated),
+    ...(await inspectFailover(state, inspected)),
+  ];
   return { state, found: found.map((one) => override(one, skippedChecks)) };
 }
 
@@ -85,7 +90,11 @@ function checkReplication(state: NodeState, { target, mode }: InspectedNodes): F
   return checkDeclaration(state, mode.declaration, target.kind === "sentinel");
 }
 
-function checkNode(state: NodeState, inspected: InspectedNodes): readonly Finding[] {
+function checkNode(
+  state: NodeState,
+  inspected: InspectedNodes,
+  isReplicated: boolean,
+): readonly Finding[] {
   const { mode, journal } = inspected;
   const replicas = checkReplication(state, inspected);
   return [
@@ -93,7 +102,11 @@ function checkNode(state: NodeState, inspected: InspectedNodes): readonly Findin
     checkRole(state),
     checkEviction(state),
     checkMemory(state),
-    ...checkPersistence(state, { isDurable: mode.isDurable, hasJournal: journal !== undefined }),
+    ...checkPersistence(state, {
+      isDurable: mode.isDurable,
+      hasJournal: journal !== undefined,
+      isReplicated,
+    }),
     replicas.level === "refuse" ? replicas : (findReplicaShortage(state) ?? replicas),
     checkUser(state),
     checkListpack(state),

@@ -139,9 +139,10 @@ export class Preflight {
       hasServed: this.#isAdmitted,
     });
     if (errors.length === 0 || !this.#isAdmitted) this.#findings = findings;
-    // One unreachable cluster node must not keep the others unused, and neither must a server that
-    // lacks a command of the check. Any other error would also fail the calls.
-    const isChecked = states.length > 0 || failureReason(errors[0]) === "ERR";
+    const loading = findings.filter(({ cause }) => cause === "loading").length;
+    // One unreachable or loading cluster node must not keep the others unused, and neither must a
+    // server that lacks a command of the check. Any other error would also fail the calls.
+    const isChecked = states.length > loading || failureReason(errors[0]) === "ERR";
     this.#isAdmitted ||= isChecked && this.blockers.length === 0;
     if (!this.#isAdmitted || findings.some(({ isTemporary }) => isTemporary === true)) {
       this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
@@ -176,13 +177,14 @@ function describeOverride(findings: readonly Finding[], skipped: readonly string
 }
 
 /**
- * Summarizes in one line the failures, the overridden failures, the warnings that affect the bound,
- * and whether any settings are unknown. Returns undefined if there is nothing to report.
+ * Summarizes in one line the failures, the overridden failures, the warnings that affect the bound or
+ * can undo logouts, and whether any settings are unknown. Returns undefined if there is nothing to
+ * report.
  */
 function describe(findings: readonly Finding[], failures: readonly Finding[]): string | undefined {
   const risks = findings.filter(
-    ({ check, level, isOverridden = false }) =>
-      isOverridden || (level === "warn" && check === "replicas"),
+    ({ check, level, isOverridden = false, isLogged = false }) =>
+      isOverridden || isLogged || (level === "warn" && check === "replicas"),
   );
   const sentences = [...failures, ...risks].map(({ check, detail }) => `${check}: ${detail}`);
   const causes = new Set(findings.map(({ cause }) => cause));

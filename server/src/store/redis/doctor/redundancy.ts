@@ -85,7 +85,7 @@ function readInSync(text: string, silenceMs: number): number {
  * Counts the Redis replicas of the node that replied to CLUSTER NODES. A failed primary without
  * slots would return as a Redis replica of its successor, which has one of the highest epochs.
  */
-function countKnownToCluster(reply: string): number {
+export function countKnownToCluster(reply: string): number {
   const primaries = parsePrimaries(reply).toSorted((one, other) => other.epoch - one.epoch);
   const rank = primaries.findIndex(({ isSelf }) => isSelf);
   const replicas = reply.split("\n").filter((line) => line.split(" ")[3] === primaries[rank]?.id);
