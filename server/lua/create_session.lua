@@ -16,6 +16,7 @@
 --          label (a digest, optional); claim (optional); recovers (absent: none): session, version,
 --          precondition; checked (optional: a revision, see lib/login_marker.lua);
 --          succeeds (optional: sessionId, version and optional deadlineMs of the replaced session);
+--          continues (optional: the id of an ended session, see lib/successor.lua);
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 --
@@ -39,6 +40,7 @@
 --   "OUTDATED"    the log may refuse the login, or the session to recover is at another version;
 --                 nothing written
 --   "CONFLICT"    the replaced session is at another version; nothing written
+--   "BARRED"      the session that this one continues has been revoked by its id; nothing written
 --   "TAKEN"       the id is taken; nothing written (S-02)
 --
 -- A repeat is answered before anything is evicted: a client that lost the reply
@@ -87,6 +89,7 @@ local command
 -- @include lib/prescreen.lua
 -- @include lib/recovery.lua
 -- @include lib/login_marker.lua
+-- @include lib/successor.lua
 
 -- The steps of one creation that settle what a cutoff ended. The rest is the settler's, which
 -- leaves most of the time to others.
@@ -186,6 +189,7 @@ command.auth = command.auth and math.max(0, now - command.auth)
 
 -- Most creations are new requests that find nothing to clear away, and evict one session at most.
 local is_plain = not (known or claimed or imported or is_taken or command.recovers or command.succeeds or command.progress)
+  and not command.continues
   and not (command.share and live_count(command.tenant) >= command.share)
 local screened = is_plain and prescreen(command, budget)
 if screened then
@@ -233,6 +237,14 @@ if imported_as then
 end
 if is_taken then
   return { 'TAKEN' }
+end
+
+local continued_key, is_barred
+if command.continues then
+  continued_key, is_barred = find_continued(command.continues, command.subject)
+end
+if is_barred then
+  return { 'BARRED' }
 end
 
 local replaced = command.succeeds and load_sessions({ command.succeeds.sessionId })[1]
@@ -403,6 +415,9 @@ end
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
 local s = write_session(created, absolute, issued)
 clear_away()
+if continued_key then
+  redis.call('HSET', continued_key, 'continued_as', s.id)
+end
 if replaced then
   unindex(replaced.id, replaced.subject)
 end

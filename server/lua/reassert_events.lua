@@ -43,6 +43,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/archive.lua
 -- @include lib/end.lua
 -- @include lib/recovery.lua
+-- @include lib/successor.lua
 -- @include lib/revoke.lua
 -- @include lib/settling.lua
 -- @include lib/scope.lua
@@ -60,7 +61,16 @@ end
 local function revoke_again(s, cause, event_id)
   -- That it was recovered once before is no reason to end what it was recovered as now.
   s = s and cause.reason ~= 'replaced' and find_heir(s) or s
+  -- A login may have continued the session while its revocation was missing.
+  local last, stop
+  if s and cause.reason ~= 'replaced' and cause.session then
+    last, stop = follow_successors(s)
+  end
+  s = stop == 'last' and load_sessions({ last })[1] or s
   local e = s and judge(s)
+  if stop == 'last' and e then
+    bar_successor(s, e)
+  end
   if not s or (e and e.revision) then
     return false
   end

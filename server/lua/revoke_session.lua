@@ -6,12 +6,15 @@
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3…] as lib/batch.lua says. A command has partition, request, arguments, event; presented
 --          (optional), precondition (absent: none); reason, entity, user; tell (optional: the ids of
---          the tenants whose caches are told where there is no record, an empty one for all)
+--          the tenants whose caches are told where there is no record, an empty one for all);
+--          successors (optional: follow them, see lib/successor.lua): own (optional: a session id)
 --
 -- Returns {status, …} for each item
 --   "REVOKED"    revision, the largest staleness bound granted, the id of the heir that ended in
 --               its place, or empty
---   "ALREADY"    the revision of its end, the same bound, the same id; nothing written
+--   "ALREADY"    the revision of its end, the same bound, the same id; nothing written, except
+--               that `successors` bars a successor
+--   "MORE"       the chain of successors is long and has been shortened; call again
 --   "NOT_FOUND"  none of its tokens was presented; nothing written
 --   "NO_RECORD"  no such session, or it does not meet the precondition; nothing written
 --   "TOLD"       the same, and caches were told to ask anew: revision, the same bound
@@ -43,6 +46,7 @@ local command
 -- @include lib/revoke.lua
 -- @include lib/request.lua
 -- @include lib/recovery.lua
+-- @include lib/successor.lua
 -- @include lib/changed.lua
 -- @include lib/unmatched.lua
 
@@ -73,7 +77,7 @@ local function load_for_revocation(key)
   }
 end
 
-local function revoke_session(item, key)
+local function revoke_session(item, key, budget)
   command = item
   local s = (has_archive() and load_session or load_for_revocation)(key)
   if is_foreign(s, command.precondition) then
@@ -98,9 +102,28 @@ local function revoke_session(item, key)
   if newest and newest ~= heir.id then
     return without_record(key, newest)
   end
+  local e, stop = judge(heir), nil
+  if e and command.successors then
+    newest, stop = follow_successors(s, command.successors.own)
+    if newest ~= heir.id then
+      -- The walk may have been long, so the batch ends with this item.
+      budget.left = 0
+    end
+    if stop == 'gone' then
+      return without_record(key, newest)
+    elseif stop == 'more' then
+      redis.call('HSET', heir.key, 'continued_as', newest)
+      return { 'MORE' }
+    elseif stop == 'last' then
+      heir = load_sessions({ newest })[1]
+      e = judge(heir)
+    end
+  end
   local heir_id = heir.id ~= s.id and heir.id or ''
-  local e = judge(heir)
   if e and e.revision then
+    if stop == 'last' then
+      bar_successor(heir, e)
+    end
     confirm(e.revision)
     return { 'ALREADY', e.revision, head.lmax, heir_id }
   end

@@ -7,6 +7,7 @@ import { Reporter } from "../base/reporter.ts";
 import type { Session } from "../base/session.ts";
 import { isSessionId } from "../base/token.ts";
 import { movesOf } from "../mutations/moves.ts";
+import { OwnCalls } from "../mutations/own-calls.ts";
 import type { TenantSessions } from "../session-client.ts";
 import { difference } from "../web/attribute-changes.ts";
 import { Baseline } from "../web/baseline.ts";
@@ -33,6 +34,7 @@ import {
   valuesOf,
 } from "./session-data.ts";
 import { SubjectCheck } from "./subject-check.ts";
+import { lineageOf } from "./successor.ts";
 
 const RECENT_MAX = 10_000;
 const ATTEMPTS_MAX = 3;
@@ -51,6 +53,8 @@ export class StoreError extends Error {}
 
 interface SessionsWithId {
   readonly live: readonly Session[];
+  /** A user's session with this id that a login may continue under another id. */
+  readonly continued: Session | undefined;
   /** True if the id has a session at the authority, so its old record no longer counts. */
   readonly isKnown: boolean;
   /** True if no live session with this id can be missing from `live`. */
@@ -163,8 +167,11 @@ export class SessionDirectory {
       await revokeMoved(sessions, id);
     }
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
-      const { live, isComplete } = await this.#find(sessions, id, "expired");
+      const { live, continued, isComplete } = await this.#find(sessions, id, "expired");
       const reason = { reason: "admin", initiatingEntity: "system" } as const;
+      // A program that destroys every stored id but its own may have stored its own earlier ids.
+      if (continued !== undefined && lineageOf(continued) !== OwnCalls.current?.lineage)
+        await sessions.revoke(continued, reason);
       const results = await Promise.all(
         live.map(async (each) => await sessions.revoke(each, reason)),
       );
@@ -193,6 +200,7 @@ export class SessionDirectory {
     const isFinal = latest === undefined ? found.wasImported : !mayHaveSuccessor(latest);
     return {
       live: all.filter(({ state }) => state === "active" || state === also),
+      continued: isFinal || latest?.subject === "" ? undefined : latest,
       isKnown: latest !== undefined || found.wasImported,
       isComplete: !found.isTruncated && (isFinal || allIndexed || seenId === NO_SESSION),
     };

@@ -30,6 +30,7 @@ import { NO_SESSION, type SessionDirectory } from "./session-directory.ts";
 import type { LoadedRequest } from "./session-loader.ts";
 import { callBack, type Done, type Operations, SessionObject } from "./session-object.ts";
 import { StoredSession } from "./stored-session.ts";
+import { lineageOf } from "./successor.ts";
 import { withoutEmpty } from "./value-codec.ts";
 
 /** The properties that express-session adds to a request. */
@@ -93,6 +94,7 @@ export class SessionTracker implements Operations {
     state.sessionData = this;
     if (state.session !== undefined) {
       this.#load(state.session);
+      state.ownCalls.lineage = lineageOf(state.session);
       this.#firstSessionId = state.session.sessionId;
       this.#firstDraft = this.#lastDraft;
       return;

@@ -147,8 +147,8 @@ export interface Revocation {
    */
   readonly effectiveWithinMs: number;
   /**
-   * Set if `recover` had already replaced the requested session with a new one. The call then
-   * revokes the new session, and this is its id.
+   * Set if `recover` or a repeated login had already replaced the requested session. The call then
+   * revokes the newest session, and this is its id.
    */
   readonly recoveredAs?: string | undefined;
 }

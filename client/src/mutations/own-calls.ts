@@ -8,6 +8,9 @@ const OWN_CALLS_MAX = 100;
 /** The most calls that one request remembers. */
 const REMEMBERED_MAX = 1_000;
 
+/** The most ended sessions that one request remembers. */
+const ENDED_MAX = 16;
+
 /** A call that revokes or changes a subject's sessions, or a tenant's if it has no `subject`. */
 interface GroupCall {
   readonly subject?: string;
@@ -19,11 +22,19 @@ const CURRENT = new AsyncLocalStorage<OwnCalls | undefined>();
 
 /**
  * The calls that a request's handler has made through any client, which must not refuse its login
- * (P-171). Every timer and socket that the handler creates retains this object, so it must not refer
+ * (P-171) or end the session that it creates (P-177). Every timer and socket that the handler creates retains this object, so it must not refer
  * to the request.
  */
 export class OwnCalls {
+  /** The lineage of the session with which the request arrived, under the express-session replacement. */
+  lineage: string | undefined;
   #calls: GroupCall[] | undefined;
+  #endedIds: string[] | undefined;
+
+  /** The calls of the request whose handler is running, if there is one. */
+  static get current(): OwnCalls | undefined {
+    return CURRENT.getStore();
+  }
 
   /** Adds a call to the request whose handler is running, if there is one. */
   static record(call: GroupCall): void {
@@ -31,6 +42,20 @@ export class OwnCalls {
     if (own === undefined) return;
     own.#calls ??= [];
     if (own.#calls.push(call) > REMEMBERED_MAX) own.#calls.shift();
+  }
+
+  /** Notes a session that this request replaces or logs out, and may continue with a login. */
+  recordEnd(sessionId: string): void {
+    this.#endedIds ??= [];
+    if (this.#endedIds.length < ENDED_MAX) this.#endedIds.push(sessionId);
+  }
+
+  /**
+   * Returns the session at which a revocation of `sessionId` must stop. A chain of successors that
+   * began before this request enters it through the first session that it has ended.
+   */
+  predecessorFor(sessionId: string): string | undefined {
+    return this.#endedIds?.includes(sessionId) === true ? sessionId : this.#endedIds?.[0];
   }
 
   /** Runs the handler's code. The calls of all that it starts belong to this request. */

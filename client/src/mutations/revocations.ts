@@ -81,9 +81,13 @@ export class Revocations {
     const resolved = readTarget(target);
     if (resolved === undefined) return NOTHING_FOUND;
     const fields = this.#commonFields(options);
+    const own = OwnCalls.current;
+    const mayContinue = fields.reason === "replaced" || fields.reason === "user-logout";
+    if (resolved.target.kind === "token" && mayContinue) own?.recordEnd(resolved.sessionId);
+    const ownPredecessorId = own?.predecessorFor(resolved.sessionId);
     const call = this.#trackPropagation(
       this.#calls.transport.revoke(
-        { target: resolved.target, ...this.#calls.owner(options), ...fields },
+        { target: resolved.target, ownPredecessorId, ...this.#calls.owner(options), ...fields },
         this.#callOptions(options),
       ),
     );

@@ -228,6 +228,7 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
       token: call.predecessor.token,
       continuesLogin: call.predecessor.continuesLogin,
       keepsDeadline: call.predecessor.keepsDeadline,
+      inheritsRevocation: true,
       baseVersion: toVersion(call.predecessor.baseVersion),
       replacedAt: call.predecessor.replacedAt && toRevision(call.predecessor.replacedAt),
       ownRevocations: (call.predecessor.ownRevocations ?? []).map(toRevision),
@@ -429,6 +430,7 @@ export function toRevokeRequest(call: RevokeCall): wire.RevokeSessionRequest {
       target.kind === "token"
         ? { $case: "token", value: target.token }
         : { $case: "ownedSessionId", value: target.sessionId },
+    ownPredecessorId: call.ownPredecessorId ?? "",
     ...toRevocationFields(call),
   };
 }

@@ -322,6 +322,8 @@ export interface RevokeCall extends RevocationWords, OwnerCall {
   readonly target:
     | { readonly kind: "session-id"; readonly sessionId: string }
     | { readonly kind: "token"; readonly token: string };
+  /** A session that the caller has itself just ended, whose successor must stay. */
+  readonly ownPredecessorId?: string | undefined;
 }
 
 /** The reply to a revocation. */
@@ -334,7 +336,7 @@ export interface RevokeReply {
   /** The time after which no cache can accept the session, in ms. */
   readonly effectiveWithinMs: number;
   /**
-   * If the named session had been recovered: the id of its successor, which was revoked instead.
+   * If the named session had been recovered or continued: the id of its successor, which was revoked instead.
    */
   readonly recoveredAs?: string | undefined;
 }

@@ -610,6 +610,12 @@ export interface Predecessor {
   ownRevocations: Revision[];
   /** True if the new session must not outlive that session's absolute deadline. */
   keepsDeadline: boolean | undefined;
+  /**
+   * True if a revocation of that session by its id also applies to the new session. If one came
+   * first, the creation fails as it does for `login_marker`. This holds for any revoked session of
+   * the same subject, even if the session is otherwise ignored.
+   */
+  inheritsRevocation: boolean | undefined;
 }
 export const Predecessor = messages.Predecessor as MessageFns<Predecessor>;
 
@@ -1681,6 +1687,11 @@ export interface RevokeSessionRequest {
    * sessions by id.
    */
   subject: string | undefined;
+  /**
+   * A session that the caller has itself just ended for a new login. A revocation by id that would
+   * reach that session's successor leaves it alone (see `Predecessor.inherits_revocation`).
+   */
+  ownPredecessorId: string;
 }
 export const RevokeSessionRequest = messages.RevokeSessionRequest as MessageFns<RevokeSessionRequest>;
 
@@ -1707,8 +1718,9 @@ export interface RevokeSessionResponse {
   /** How long a cache may still accept the session. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
   /**
-   * Set if RecoverSession had already replaced the requested session with a new one. The call then
-   * revokes the new session, and this field and `revision` refer to it.
+   * Set if RecoverSession, or a login with `Predecessor.inherits_revocation`, had already replaced
+   * the requested session. The call then revokes the newest session, and this field and `revision`
+   * refer to it.
    */
   recoveredSessionId: string;
 }

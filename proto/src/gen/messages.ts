@@ -10111,7 +10111,15 @@ export interface Predecessor {
     | Revision[]
     | undefined;
   /** True if the new session must not outlive that session's absolute deadline. */
-  keepsDeadline?: boolean | undefined;
+  keepsDeadline?:
+    | boolean
+    | undefined;
+  /**
+   * True if a revocation of that session by its id also applies to the new session. If one came
+   * first, the creation fails as it does for `login_marker`. This holds for any revoked session of
+   * the same subject, even if the session is otherwise ignored.
+   */
+  inheritsRevocation?: boolean | undefined;
 }
 
 /**
@@ -11532,7 +11540,14 @@ export interface RevokeSessionRequest {
    * If set, a session of another subject is not found. Always set it when users revoke their own
    * sessions by id.
    */
-  subject?: string | undefined;
+  subject?:
+    | string
+    | undefined;
+  /**
+   * A session that the caller has itself just ended for a new login. A revocation by id that would
+   * reach that session's successor leaves it alone (see `Predecessor.inherits_revocation`).
+   */
+  ownPredecessorId?: string | undefined;
 }
 
 /** The result of the revocation. */
@@ -11568,8 +11583,9 @@ export interface RevokeSessionResponse {
     | Duration
     | undefined;
   /**
-   * Set if RecoverSession had already replaced the requested session with a new one. The call then
-   * revokes the new session, and this field and `revision` refer to it.
+   * Set if RecoverSession, or a login with `Predecessor.inherits_revocation`, had already replaced
+   * the requested session. The call then revokes the newest session, and this field and `revision`
+   * refer to it.
    */
   recoveredSessionId?: string | undefined;
 }
@@ -12679,6 +12695,7 @@ function createBasePredecessor(): Predecessor {
     replacedAt: undefined,
     ownRevocations: [],
     keepsDeadline: undefined,
+    inheritsRevocation: undefined,
   };
 }
 
@@ -12706,6 +12723,9 @@ export const Predecessor: MessageFns<Predecessor> = {
     }
     if (message.keepsDeadline !== undefined) {
       writer.uint32(48).bool(message.keepsDeadline);
+    }
+    if (message.inheritsRevocation !== undefined) {
+      writer.uint32(56).bool(message.inheritsRevocation);
     }
     return writer;
   },
@@ -12774,6 +12794,14 @@ export const Predecessor: MessageFns<Predecessor> = {
             message.keepsDeadline = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.inheritsRevocation = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12801,6 +12829,7 @@ export const Predecessor: MessageFns<Predecessor> = {
       : undefined;
     message.ownRevocations = object.ownRevocations?.map((e) => Revision.fromPartial(e)) || [];
     message.keepsDeadline = object.keepsDeadline ?? undefined;
+    message.inheritsRevocation = object.inheritsRevocation ?? undefined;
     return message;
   },
 };
@@ -19473,6 +19502,7 @@ function createBaseRevokeSessionRequest(): RevokeSessionRequest {
     requestId: "",
     tenantId: "",
     subject: undefined,
+    ownPredecessorId: "",
   };
 }
 
@@ -19512,6 +19542,9 @@ export const RevokeSessionRequest: MessageFns<RevokeSessionRequest> = {
     }
     if (message.subject !== undefined) {
       writer.uint32(82).string(message.subject);
+    }
+    if (message.ownPredecessorId !== undefined && message.ownPredecessorId !== "") {
+      writer.uint32(98).string(message.ownPredecessorId);
     }
     return writer;
   },
@@ -19617,6 +19650,14 @@ export const RevokeSessionRequest: MessageFns<RevokeSessionRequest> = {
             message.subject = reader.string();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.ownPredecessorId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -19662,6 +19703,7 @@ export const RevokeSessionRequest: MessageFns<RevokeSessionRequest> = {
     message.requestId = object.requestId ?? "";
     message.tenantId = object.tenantId ?? "";
     message.subject = object.subject ?? undefined;
+    message.ownPredecessorId = object.ownPredecessorId ?? "";
     return message;
   },
 };

@@ -56,6 +56,8 @@ export interface SessionEnd {
 }
 
 /** True if a session's user has replaced it, so that a creation can name it as its predecessor. */
-export function awaitsSuccessor(end: SessionEnd | undefined): boolean {
+export function awaitsSuccessor(
+  end: Pick<SessionEnd, "reason" | "initiatingEntity"> | undefined,
+): boolean {
   return end?.reason === "replaced" && end.initiatingEntity === "user";
 }

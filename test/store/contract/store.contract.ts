@@ -32,6 +32,7 @@ import { describeRead } from "./cases/read-session.ts";
 import { describeStatistics } from "./cases/read-statistics.ts";
 import { describeReap } from "./cases/reap-sessions.ts";
 import { describeRecover } from "./cases/recover-session.ts";
+import { describeSuccessors } from "./cases/revoke-successors.ts";
 import { describeReplace } from "./cases/replace-session.ts";
 import { describeRevokeDevice } from "./cases/revoke-device.ts";
 import { describeRevokeScope } from "./cases/revoke-scope.ts";
@@ -77,6 +78,7 @@ export function describeSessionStore(
     describeRewrite(test);
     describeRotate(test);
     describeReplace(test);
+    describeSuccessors(test);
     describeRecover(test);
     describeImportMappings(test);
     describeMoveMarks(test);

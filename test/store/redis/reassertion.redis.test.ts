@@ -367,6 +367,24 @@ describe("an event that a generation lost", () => {
     },
   );
 
+  it("is replayed against a session that a login at an unaware instance has continued since", async () => {
+    const { harness, world, data } = await startAlone();
+    const [first, second] = [await world.create(), await world.create()];
+    const older = await dumpKeys(harness.redis, harness.namespace);
+    await world.revoke(first);
+    await world.revoke(second);
+    await rollBackTo(harness, older);
+    const other = await startInstance(data, { rememberForMs: 0 });
+    await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+    const replaced = { cause: { ...cause("replaced"), initiatingEntity: "user" } } as const;
+    mustBe(await other.world.revoke(first, replaced), "revoked");
+    mustBe(await other.world.revoke(second, replaced), "revoked");
+    const successor = await other.world.create({ continues: first.sessionId });
+
+    expect(await world.outcome(successor)).toBe("revoked");
+    expect(await world.tryCreate({ continues: second.sessionId })).toEqual({ kind: "barred" });
+  });
+
   it("revokes a session whose login rotation was lost, because the old token would be valid again", async () => {
     const { harness, world } = await startAlone();
     const [anonymous, periodic] = [await world.create(), await world.create()];

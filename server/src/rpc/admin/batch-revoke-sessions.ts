@@ -51,6 +51,7 @@ export async function batchRevokeSessions(
         precondition: preconditionOf(call.caller, request),
         cause,
         notifiesCaches: true,
+        successors: {},
         request: requestRecord({
           method: "BatchRevokeSessions",
           scope: [sessionId],

@@ -39,6 +39,7 @@ export interface NewSession extends Pick<
   | "claim"
   | "recovers"
   | "succeeds"
+  | "continues"
   | "imported"
   | "checkedThrough"
 > {
@@ -102,6 +103,7 @@ export async function storeNewSession(
     claim: session.claim,
     recovers: session.recovers,
     succeeds: session.succeeds,
+    continues: session.continues,
     imported: session.imported,
     checkedThrough: session.checkedThrough,
     tenantSessionsMax: tenantSessionsMax(context, data),
@@ -186,6 +188,13 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
       );
     case "version-conflict":
       throw subjectUpdateConflict();
+    case "barred":
+      throw new RpcError(
+        "SESSION_NOT_LIVE",
+        "The login was refused because the session that it continues has been revoked; check " +
+          "the credentials again, and name no predecessor",
+        { metadata: { login_marker: "revoked" } },
+      );
     // Only a recovery gets this result, because a login and an import handle it themselves.
     case "outdated":
       throw new RpcError("BEHIND", "The session was changed while it was being recovered; retry");

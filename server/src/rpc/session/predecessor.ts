@@ -23,7 +23,7 @@ import type { SessionContext } from "./session-context.ts";
 
 interface Inheritance
   extends
-    Pick<NewSession, "privateAttributes" | "succeeds" | "continued">,
+    Pick<NewSession, "privateAttributes" | "succeeds" | "continued" | "continues">,
     Pick<CreateSessionRequest, "lifetime"> {
   /** True if the policy has accepted this authentication before, so that its age no longer counts. */
   readonly isAdmitted: boolean;
@@ -49,9 +49,12 @@ export async function inheritance(
     own: predecessor.ownRevocations.map(fromWireRevision),
   };
   const hasMarker = request.loginMarker !== "";
+  const isHolder = presented.outcome !== "not-found";
+  const isLinked = predecessor.inheritsRevocation === true && record?.state === "revoked";
+  const continues = isLinked && isHolder ? sessionId : undefined;
   // Revocations still apply after a logout, and after an erasure, which deletes the record.
-  if (record === undefined || !awaitsSuccessor(record.end) || presented.outcome === "not-found")
-    return hasMarker || request.loginStart ? {} : { continued };
+  if (record === undefined || !awaitsSuccessor(record.end) || !isHolder)
+    return hasMarker || request.loginStart ? { continues } : { continues, continued };
   const before = privateAttributesOf(record);
   const given = [...request.privateAttributes];
   const set = new Map(given.filter(([key, value]) => !wasReplaced(before, key, value)));
@@ -72,6 +75,7 @@ export async function inheritance(
     ...(isMet === true && { lifetime: { ...lifetime, notAfter: undefined } }),
     isAdmitted:
       session.policy === policy && (isDeepStrictEqual(was, is) || (isContinuation && isEarlier)),
+    continues,
     continued: isContinuation || !hasMarker ? { ...continued, deviceId } : undefined,
     privateAttributes: isNewLogin
       ? request.privateAttributes

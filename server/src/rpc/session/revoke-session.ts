@@ -6,6 +6,7 @@ import {
 
 import { randomBase62 } from "../../base/random.ts";
 import { toWireRevision } from "../../session/codec/convert.ts";
+import { awaitsSuccessor } from "../../session/outcome.ts";
 import { parseToken, tokenDigest } from "../../session/token.ts";
 import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-sessions.ts";
 import { preconditionOf } from "../auth/authorization.ts";
@@ -34,11 +35,15 @@ export async function revokeSession(
   if (target === undefined) {
     return NOT_FOUND_RESPONSE;
   }
+  const cause = causeOf(request);
+  // The loser of two concurrent replacements must not end the winner's session (P-177).
+  const followsSuccessors = target.presentedDigest === undefined && !awaitsSuccessor(cause);
   const command = {
     sessionId: target.sessionId,
     presentedDigest: target.presentedDigest,
     precondition: preconditionOf(caller, request),
-    cause: causeOf(request),
+    cause,
+    successors: followsSuccessors ? { own: request.ownPredecessorId } : undefined,
     request: requestRecord({
       method: "RevokeSession",
       scope: [target.sessionId, target.presentedDigest ?? ""],
@@ -53,7 +58,7 @@ export async function revokeSession(
     result = refuseReusedId(await notifyCaches(context, command, call.callerKey));
   }
   if (result.kind === "revoked") {
-    context.counters.countRevoked(causeOf(request).reason, 1);
+    context.counters.countRevoked(cause.reason, 1);
   }
   if (result.kind === "not-found" || result.kind === "no-record") {
     return NOT_FOUND_RESPONSE;

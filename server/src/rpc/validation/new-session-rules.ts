@@ -123,6 +123,7 @@ export const PREDECESSOR_RULES: FieldsOf<Predecessor, CreateSessionRequest> = {
   ],
   // Any values are valid.
   keepsDeadline: [],
+  inheritsRevocation: [],
   baseVersion: [],
   continuesLogin: [],
 };

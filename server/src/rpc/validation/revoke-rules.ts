@@ -60,6 +60,11 @@ export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
       m.target?.$case === "ownedSessionId" ? m.target.value : undefined,
     ),
   },
+  ownPredecessorId: [
+    optionalSessionId("own_predecessor_id", ({ ownPredecessorId: id }) =>
+      id === "" ? undefined : id,
+    ),
+  ],
   ...cause<RevokeSessionRequest>(),
   ...owner<RevokeSessionRequest>(),
 });

@@ -82,6 +82,11 @@ export interface CreateCommand extends Audited {
       }
     | undefined;
   /**
+   * The id of an ended session that this one continues, so that a revocation can follow it here. It is
+   * ignored unless it has the same tenant and subject. The result is `barred` if a revocation came first.
+   */
+  readonly continues?: string | undefined;
+  /**
    * The revision up to which the log is known not to refuse this login. The result is `outdated`
    * unless the log has all later events, at most `UNCHECKED_EVENTS_MAX` in the same generation, and
    * each is about a single session or another subject.
@@ -150,6 +155,8 @@ export type CreateResult =
   | { readonly kind: "outdated" }
   /** The session in `succeeds` has changed. Nothing was written. */
   | { readonly kind: "version-conflict" }
+  /** The session in `continues` has been revoked by its id since it ended. Nothing was written. */
+  | { readonly kind: "barred" }
   /**
    * The request was already applied, but its session has since ended or its token is no longer
    * valid.

@@ -19,6 +19,12 @@ export interface RevokeCommand extends Audited, Conditional {
    * expiry produces no event.
    */
   readonly notifiesCaches?: boolean | undefined;
+  /**
+   * If set and a login has continued the session, the last successor is revoked instead. If that
+   * session has been replaced or logged out, it can no longer get a successor. Neither applies if the
+   * chain passes through the session with the id `own`.
+   */
+  readonly successors?: { readonly own?: string | undefined } | undefined;
 }
 
 export type RevokeResult =
@@ -28,7 +34,7 @@ export type RevokeResult =
       /** The largest staleness bound that any instance has granted to caches, in ms. */
       readonly leaseMaxMs: number;
       /**
-       * If the named session had been recovered, this is the id of the recovered session that was
+       * If the named session had been recovered or continued, this is the id of the session that was
        * revoked instead.
        */
       readonly recoveredAs?: string | undefined;

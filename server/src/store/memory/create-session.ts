@@ -21,6 +21,7 @@ import type { SavedResult } from "./partition/idempotency-records.ts";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.ts";
 import type { MemoryRecord } from "./partition/memory-record.ts";
 import { findRecoverable, transfer, inherit } from "./partition/recovery.ts";
+import { BARRED, findContinued } from "./partition/successors.ts";
 
 /**
  * The maximum number of sweep steps that one creation runs to free its tenant's capacity. The
@@ -93,6 +94,7 @@ export function createSession(
       "no",
     );
   }
+  if (findContinued(partition, command)?.continuedAs === BARRED) return { kind: "barred" };
   const replaced = replacedBy(partition, command);
   if (replaced !== undefined && replaced.version !== command.succeeds?.version) {
     return { kind: "version-conflict" };
@@ -255,6 +257,8 @@ function add(creation: Creation): MemoryRecord {
   const record = recovered === undefined ? created : inherit(created, recovered);
   partition.appendAudit(audit, { eventId, ...ownerOf(record), revision }, nowMs);
   partition.add(record);
+  const continued = findContinued(partition, command);
+  if (continued !== undefined) continued.continuedAs = record.sessionId;
   return record;
 }
 
@@ -376,6 +380,7 @@ function newRecord(
     recoveryDigest: command.recoveryDigest,
     chainId: undefined,
     latestRecoveredId: undefined,
+    continuedAs: undefined,
     lastRotation: undefined,
     ended: undefined,
   };

@@ -21,6 +21,7 @@ import type { MemoryPartition } from "./partition/memory-partition.ts";
 import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.ts";
 import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.ts";
 import { RECOVERED_FROM } from "./partition/session-index.ts";
+import { barSuccessor, lastSuccessorIdOf } from "./partition/successors.ts";
 
 /** The maximum number of the subject's sessions that one batch checks for the device. */
 const DEVICE_SCAN_MAX = 100;
@@ -122,7 +123,8 @@ function revokeOne(
 
 /**
  * Revokes one session. An expired session is revoked too, because it could otherwise be recovered.
- * If the session has already been recovered, its latest recovered session is revoked instead.
+ * If the session has already been recovered, its latest recovered session is revoked instead. With
+ * `successors`, the same holds for a login that has continued it.
  */
 export function revokeSession(partition: MemoryPartition, command: RevokeCommand): RevokeResult {
   const nowMs = partition.now();
@@ -141,7 +143,8 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   if (!holdsToken(record, command.presentedDigest, nowMs)) {
     return { kind: "not-found" };
   }
-  const sessionId = latestRecoveredIdOf(partition, record);
+  const lastId = command.successors && lastSuccessorIdOf(partition, record, command.successors.own);
+  const sessionId = lastId ?? latestRecoveredIdOf(partition, record);
   const latest = partition.records.get(sessionId);
   if (latest === undefined) {
     return revokeUnknownSession(partition, { ...command, sessionId }, nowMs);
@@ -149,6 +152,7 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   const recoveredAs = latest === record ? undefined : latest.sessionId;
   const verdict = partition.statusOf(latest, nowMs);
   if (verdict.kind === "dead" && verdict.revision !== undefined) {
+    if (lastId !== undefined) barSuccessor(latest, verdict.end);
     return { kind: "already-revoked", revision: verdict.revision, leaseMaxMs, recoveredAs };
   }
   const { reason, initiatingEntity, reasonUser } = command.cause;

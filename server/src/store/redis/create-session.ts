@@ -60,6 +60,8 @@ function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<
       return { kind: "outdated" };
     case "CONFLICT":
       return { kind: "version-conflict" };
+    case "BARRED":
+      return { kind: "barred" };
     case "SUPERSEDED":
       return { kind: "superseded", sessionId: reply.text(1) };
     case "CLAIMED":
@@ -147,6 +149,7 @@ function encodeOptionalValues(command: StepCommand, auditRetentionMs: number): o
     label: command.labelDigest,
     claim: command.claim,
     succeeds: command.succeeds,
+    continues: command.continues,
     checked: command.checkedThrough && encodeRevision(command.checkedThrough),
     imported: imported && {
       ticket: imported.mappingKey,

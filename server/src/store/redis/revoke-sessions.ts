@@ -10,6 +10,7 @@ import type {
   RevokeScopeResult,
 } from "../commands/revoke-sessions.ts";
 import type { SessionStore } from "../session-store.ts";
+import { StoreUnavailableError } from "../store-error.ts";
 import { batchMutations } from "./connection/batched-mutation.ts";
 import {
   encodeCause,
@@ -23,12 +24,15 @@ import type { ScriptRunner } from "./connection/script-runner.ts";
 import type { HeldRecords } from "./held-records.ts";
 import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.ts";
 
+/** The most steps of one revocation. Each shortens a long chain of successors by 100 links. */
+const REVOKE_STEPS_MAX = 1_000;
+
 /** Returns the store's `revoke` function, which batches the calls of one event loop turn. */
 export function createBatchingRevoker(
   runner: ScriptRunner,
   held: HeldRecords,
 ): SessionStore["revoke"] {
-  return batchMutations<RevokeCommand, RevokeResult>(runner, {
+  const runStep = batchMutations<RevokeCommand, RevokeResult | "more">(runner, {
     script: "revoke_session",
     attempt: "revoke a session",
     encode: (command) => ({
@@ -36,6 +40,7 @@ export function createBatchingRevoker(
       event: command.eventId,
       presented: command.presentedDigest,
       tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
+      successors: command.successors,
       ...encodeRequest(command.request),
       ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
       ...encodePrecondition(command.precondition),
@@ -43,9 +48,19 @@ export function createBatchingRevoker(
     }),
     decode: (reply, command) => {
       held.forget(command.sessionId);
-      return decodeRevocation(reply, command);
+      return reply.text(0) === "MORE" ? "more" : decodeRevocation(reply, command);
     },
   });
+  return async (command) => {
+    for (let step = 0; step < REVOKE_STEPS_MAX; step += 1) {
+      const result = await runStep(command);
+      if (result !== "more") return result;
+    }
+    throw new StoreUnavailableError(
+      "Cannot revoke a session: it has too many successors for one call. A retry continues",
+      "no",
+    );
+  };
 }
 
 function decodeRevocation(reply: ReplyList, { sessionId }: RevokeCommand): RevokeResult {

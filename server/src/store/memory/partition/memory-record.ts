@@ -61,6 +61,8 @@ export interface MemoryRecord {
   chainId: string | undefined;
   /** On the original session of a chain, the id of the latest recovered session. */
   latestRecoveredId: string | undefined;
+  /** The id of the session with which a login continued this one, or `BARRED`. */
+  continuedAs: string | undefined;
   /**
    * The last periodic rotation, whose result is returned again if the previous token is rotated
    * during its grace period.
