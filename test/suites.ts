@@ -22,7 +22,7 @@ const LENGTHY = [
   "api/sdk/ready-warning",
   ...within(
     "adapters/express-session/",
-    "generated/ slow-old-store copies repeated-login demotion socket-activity unmoved",
+    "generated/ slow-old-store copies repeated-login demotion socket-activity unmoved device-logout",
   ),
   ...within(
     "adapters/",

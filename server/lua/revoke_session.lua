@@ -104,18 +104,19 @@ local function revoke_session(item, key, budget)
   end
   local e, stop = judge(heir), nil
   if e and command.successors then
-    newest, stop = follow_successors(s, command.successors.own)
-    if newest ~= heir.id then
+    local reached
+    reached, stop = follow_successors(s, command.successors.own)
+    if reached ~= heir.id then
       -- The walk may have been long, so the batch ends with this item.
       budget.left = 0
     end
     if stop == 'gone' then
-      return without_record(key, newest)
+      return without_record(key, reached)
     elseif stop == 'more' then
-      redis.call('HSET', heir.key, 'continued_as', newest)
+      redis.call('HSET', heir.key, 'continued_as', reached)
       return { 'MORE' }
     elseif stop == 'last' then
-      heir = load_sessions({ newest })[1]
+      heir = load_sessions({ reached })[1]
       e = judge(heir)
     end
   end
