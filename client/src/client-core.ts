@@ -225,6 +225,7 @@ export class ClientCore {
       clock: options.clock,
       randomness: options.randomness,
       followersMax: options.followersMax,
+      inFlightMax: options.inFlightMax,
       unprovenMaxMs: options.followUnprovenMaxMs,
       queries: {
         fromCache: (follower) =>
@@ -236,6 +237,7 @@ export class ClientCore {
         read: async ({ tenantId, sessionId }) =>
           await new Mutations(this.callsOf(tenantId)).get(sessionId, {}),
       },
+      findCached: (sessionId) => this.#cache.findById(sessionId)?.snapshot,
       partitions: () => this.#cache.partitions,
       boundMs: () => this.synchronizer.boundMs,
       isCovered: (tenantId) => this.synchronizer.coverage.includes(tenantId),

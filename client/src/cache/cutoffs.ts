@@ -104,6 +104,11 @@ export class Cutoffs {
   }
 }
 
+/** Returns the test for whether a group's revocation, taken alone, ends a session. */
+export function cutoffRuleOf(event: RevocationEvent): CutoffEffect["endsSession"] {
+  return new Cutoffs(0, () => undefined).apply(event).endsSession;
+}
+
 function merge(existing: Cutoff | undefined, event: RevocationEvent): Cutoff {
   const createdBeforeMs = event.target.kind === "tenant" ? event.target.createdBeforeMs : undefined;
   // An event with `createdBeforeMs` applies only to sessions created before that time.
@@ -205,6 +210,14 @@ export function subjectKey(partition: number, tenantId: string, subject: string)
  */
 function scopeKey(partition: number, kind: string, ...names: readonly string[]): string {
   return `${partition}:${kind}${names.map((name) => `:${name.length}:${name}`).join("")}`;
+}
+
+/**
+ * Returns the outcome for the tokens of a revoked session. A replaced session is `rotated`, so that
+ * a request racing with a login does not log the user out.
+ */
+export function outcomeOf({ reason }: SessionEnd): "rotated" | "revoked" {
+  return reason === "replaced" ? "rotated" : "revoked";
 }
 
 /** Returns when and why an event ended its sessions. */

@@ -36,7 +36,7 @@ import { compareRevisions, isSameRevision, partitionOf, type Revision } from "..
 import type { Session, ValidationReply } from "../base/session.ts";
 import { copyString } from "../base/token.ts";
 import { ByteBudget } from "./byte-budget.ts";
-import type { SessionIdentity } from "./cutoffs.ts";
+import { outcomeOf, type SessionIdentity } from "./cutoffs.ts";
 import { type CacheEntry, EntryTable, type SessionSnapshot } from "./entry-table.ts";
 import { EventApplier, type LateAccepts } from "./event-applier.ts";
 import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.ts";
@@ -554,10 +554,11 @@ export class ValidationCache {
   #tombstoneDenialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
     const tombstone = this.#revocations.tombstoneOf(sessionId);
     if (tombstone === undefined) return undefined;
-    // Report a replaced session as `rotated`, so that a request racing with a login does not log
-    // the user out.
-    const outcome = tombstone.sessionEnd.reason === "replaced" ? "rotated" : "revoked";
-    return { kind: "denied", outcome, ended: tombstone.sessionEnd };
+    return {
+      kind: "denied",
+      outcome: outcomeOf(tombstone.sessionEnd),
+      ended: tombstone.sessionEnd,
+    };
   }
 
   #entryOf(sessionId: string, now: Instant): CacheEntry | undefined {

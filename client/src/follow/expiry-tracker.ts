@@ -5,7 +5,7 @@ import type { RevocationEvent } from "../base/event.ts";
 import { ageMs, instantOf } from "../base/instant.ts";
 import type { Session, SessionEnd, ValidationReply } from "../base/session.ts";
 import { ByteBudget } from "../cache/byte-budget.ts";
-import { Cutoffs, sessionEndOf } from "../cache/cutoffs.ts";
+import { cutoffRuleOf, sessionEndOf } from "../cache/cutoffs.ts";
 import { EntryTable, type SessionSnapshot } from "../cache/entry-table.ts";
 import type { LogChanges } from "../cache/log-follower.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
@@ -136,7 +136,7 @@ export class ExpiryTracker {
       else if (tracked !== undefined && event.trigger === undefined) this.#pollQueue.add(tracked);
       return;
     }
-    const { endsSession } = new Cutoffs(0, () => undefined).apply(event);
+    const endsSession = cutoffRuleOf(event);
     const affected =
       target.kind === "subject"
         ? this.#sessions.entriesOfSubject(tenantId, target.subject)

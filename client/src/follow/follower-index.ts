@@ -4,14 +4,14 @@ import type { Session } from "../base/session.ts";
 
 /** A position in the list of group events. The list lives only as long as a follower refers to it. */
 interface Cursor {
-  next?: Cursor & { readonly event: RevocationEvent };
+  next?: Cursor & { readonly event: RevocationEvent; readonly key: string };
 }
 
 /**
  * Finds the followers that an event may affect, without visiting any other.
  *
- * A group event targets a subject, a tenant or all sessions. A follower learns its subject and tenant
- * only from its first response, so it is matched with the group events until then afterwards.
+ * A group event targets a subject, a tenant or all sessions. A follower may learn its subject and
+ * tenant only from its first response, so it is matched with the group events until then afterwards.
  */
 export class FollowerIndex<Follower extends { readonly sessionId: string }> {
   readonly #byKey = new Map<string, Set<Follower>>();
@@ -35,10 +35,10 @@ export class FollowerIndex<Follower extends { readonly sessionId: string }> {
     this.#put(follower, { keys: [follower.sessionId], cursor: this.#end });
   }
 
-  /** Indexes a follower by its session's groups. Returns the events that it missed without them. */
+  /** Indexes a follower by its session's groups, once. Returns the events that it missed without them. */
   identify(follower: Follower, session: Session): readonly RevocationEvent[] {
     const entry = this.#entries.get(follower);
-    if (entry === undefined) return [];
+    if (entry?.cursor === undefined) return [];
     const { sessionId } = follower;
     const partition = partitionOf(sessionId);
     const { tenantId, subject } = session;
@@ -46,8 +46,8 @@ export class FollowerIndex<Follower extends { readonly sessionId: string }> {
     this.delete(follower);
     this.#put(follower, { keys: [sessionId, ...groups] });
     const missed: RevocationEvent[] = [];
-    for (let link = entry.cursor?.next; link !== undefined; link = link.next)
-      if (groups.includes(keyOf(link.event))) missed.push(link.event);
+    for (let link = entry.cursor.next; link !== undefined; link = link.next)
+      if (groups.includes(link.key)) missed.push(link.event);
     return missed;
   }
 
@@ -62,11 +62,12 @@ export class FollowerIndex<Follower extends { readonly sessionId: string }> {
 
   /** Returns the followers that an event targets, and retains a group event for `identify`. */
   match(event: RevocationEvent): readonly Follower[] {
+    const key = keyOf(event);
     if (event.target.kind !== "session") {
-      this.#end.next = { event };
+      this.#end.next = { event, key };
       this.#end = this.#end.next;
     }
-    return [...(this.#byKey.get(keyOf(event)) ?? [])];
+    return [...(this.#byKey.get(key) ?? [])];
   }
 
   #put(follower: Follower, entry: { keys: readonly string[]; cursor?: Cursor }): void {

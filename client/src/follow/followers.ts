@@ -5,13 +5,17 @@ import type { Randomness } from "../base/random.ts";
 import { partitionOf, type Revision } from "../base/revision.ts";
 import type { Session } from "../base/session.ts";
 import { isDelegationToken, sessionIdOf, sessionIdOfDelegation, Token } from "../base/token.ts";
+import { cutoffRuleOf, outcomeOf, sessionEndOf } from "../cache/cutoffs.ts";
+import type { SessionSnapshot } from "../cache/entry-table.ts";
 import type { LogChanges } from "../cache/log-follower.ts";
 import type { PartitionState } from "../cache/partition-state.ts";
 import { Backoff } from "../sync/backoff.ts";
 import { callService, inBackground } from "../tracing/background.ts";
 import type { Validation, ValidationResult } from "../validation/validation.ts";
 import type { AttributeListener } from "./attribute-listener.ts";
+import { FailingPartitions } from "./failing-partitions.ts";
 import { FollowerIndex } from "./follower-index.ts";
+import { RecheckQueue } from "./recheck-queue.ts";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.ts";
 import { UnprovenPartitions } from "./unproven-partitions.ts";
 
@@ -32,9 +36,13 @@ interface FollowersOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly followersMax: number;
+  /** The client's limit on validations in flight, which rechecks share with the service's own. */
+  readonly inFlightMax: number;
   /** How long a session may stay unconfirmed before its followers are aborted, in ms. */
   readonly unprovenMaxMs: number;
   readonly queries: SessionQueries;
+  /** Returns a session's cached data, even if its lease has expired. */
+  findCached(sessionId: string): SessionSnapshot | undefined;
   /** Returns the cache's log position and lease for each partition. */
   partitions(): readonly Pick<PartitionState, "appliedRevision" | "lease" | "covers">[];
   /** Returns the current staleness bound, in ms. */
@@ -49,6 +57,9 @@ interface FollowersOptions {
 /** The delay before rereading a session whose remaining lifetime is unknown, in ms. */
 const REFRESH_MS = 60_000;
 
+/** The most rechecks in flight that timers have started. */
+const RECHECKS_MAX = 128;
+
 /** The state of one `follow` call. */
 interface Follower extends FollowerState {
   readonly controller: AbortController;
@@ -57,6 +68,8 @@ interface Follower extends FollowerState {
   /** True while a recheck after a reset is scheduled. Further resets do not postpone it. */
   isAfterReset: boolean;
   session: Session | undefined;
+  /** The data that decides whether a cutoff covers the session; undefined until it is known. */
+  identity: Pick<SessionSnapshot, "session" | "issued"> | undefined;
   /**
    * The authority's clock reading at a local instant, derived from the last response with session
    * data.
@@ -74,8 +87,13 @@ interface Follower extends FollowerState {
    * flight may not reflect, and the recheck is then repeated.
    */
   check: "none" | "running" | "outdated";
-  /** When the current run of failed rechecks began, on the monotonic clock. */
+  /**
+   * When the current run of failed rechecks began, on the monotonic clock. It is moved forward by
+   * each wait in the queue.
+   */
   failingSinceMs: number | undefined;
+  /** When a timer first asked for a recheck since the session was last confirmed. */
+  dueSinceMs: number | undefined;
   /** A response that is older than this revision may have missed a change or the session's end. */
   minRevision: Revision | undefined;
 }
@@ -84,20 +102,28 @@ interface Follower extends FollowerState {
  * Implements `follow`, with one follower for each long-lived connection, such as a WebSocket or an
  * event stream.
  *
- * A revocation event aborts the session's followers immediately. After a reset, an event may have
- * been missed, so the followers revalidate at random times within the staleness bound to avoid a
- * burst of calls.
+ * A revocation event aborts the followers that it covers immediately, without a call. After a
+ * reset, an event may have been missed, so the followers revalidate at random times within the
+ * staleness bound. Like all rechecks that timers start, these pass through a queue, so that they
+ * cannot crowd out the service's own validations.
  */
 export class Followers {
   readonly #options: FollowersOptions;
   readonly #sessionCheck: SessionCheck;
   readonly #unproven = new UnprovenPartitions();
+  readonly #failing = new FailingPartitions();
   readonly #index = new FollowerIndex<Follower>();
+  readonly #queue: RecheckQueue<Follower>;
   #isClosed = false;
 
   constructor(options: FollowersOptions) {
     this.#options = options;
     this.#sessionCheck = new SessionCheck(options.queries);
+    const rechecksMax = Math.min(RECHECKS_MAX, Math.ceil(options.inFlightMax / 2));
+    this.#queue = new RecheckQueue(options.clock, rechecksMax, async (follower, waitedMs) => {
+      if (follower.failingSinceMs !== undefined) follower.failingSinceMs += waitedMs;
+      await this.#runCheck(follower);
+    });
   }
 
   get count(): number {
@@ -131,15 +157,20 @@ export class Followers {
       timer: undefined,
       isAfterReset: false,
       session: undefined,
+      identity: undefined,
       authorityTime: undefined,
       tokenFamily: undefined,
       rotation: "none",
       check: "none",
       failingSinceMs: undefined,
+      dueSinceMs: undefined,
       minRevision: undefined,
       listener,
     };
     this.#index.add(follower);
+    // A revocation must end the follower even if its first check fails, as after a stale result.
+    const cached = this.#options.findCached(sessionId);
+    if (cached?.session.tenantId === tenantId) this.#identify(follower, cached.session, cached);
     this.#check(follower);
     return {
       signal: controller.signal,
@@ -149,25 +180,30 @@ export class Followers {
     };
   }
 
-  /** Rechecks the followers that log events or resets affect. */
+  /** Aborts or rechecks the followers that log events or resets affect. */
   onChanges(changes: LogChanges): void {
-    for (const event of changes.events) this.#onEvent(event);
+    for (const event of changes.events) this.#onEvent(event, this.#index.match(event));
     const resets = new Set(changes.resets.map(({ partition }) => partition));
     if (resets.size > 0) this.#recheckPartitions(resets);
   }
 
   /**
-   * Aborts the followers of partitions that have had no valid lease for too long. It is called
-   * after every Sync, including a failed one.
+   * Aborts the followers of partitions that have had no valid lease for too long, and those whose
+   * recheck is overdue because all checks fail. It is called after every Sync, including a failed
+   * one.
    */
   onSynced(): void {
     const { clock, unprovenMaxMs } = this.#options;
     const leaseCheck = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
     const leases = this.#options.partitions().map(({ lease }) => lease);
     const unproven = this.#unproven.find(leases, leaseCheck);
-    if (unproven.size === 0) return;
+    const nowMs = leaseCheck.now.monotonicMs;
+    const failing = this.#failing.find(unprovenMaxMs, { nowMs, gapMaxMs: leaseCheck.boundMs });
+    if (unproven.size === 0 && failing.size === 0) return;
     for (const follower of this.#index.all()) {
-      if (!unproven.has(partitionOf(follower.sessionId))) continue;
+      const partition = partitionOf(follower.sessionId);
+      const isOverdue = nowMs - (follower.dueSinceMs ?? nowMs) >= unprovenMaxMs;
+      if (!unproven.has(partition) && !(isOverdue && failing.has(partition))) continue;
       this.#end(follower, { kind: "unavailable", reason: "timeout" });
     }
   }
@@ -178,12 +214,25 @@ export class Followers {
     for (const follower of this.#index.all()) this.#remove(follower);
   }
 
-  #onEvent(event: RevocationEvent): void {
-    for (const follower of this.#index.match(event)) {
-      if (event.target.kind === "session") this.#onSessionEvent(follower, event);
-      // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
+  #onEvent(event: RevocationEvent, followers: readonly Follower[]): void {
+    if (followers.length === 0) return;
+    const isForSession = event.target.kind === "session";
+    const endsSession = cutoffRuleOf(event);
+    const ended = sessionEndOf(event);
+    for (const follower of followers) {
+      const { identity } = follower;
+      if (event.kind === "revoked" && identity !== undefined) {
+        if (isForSession || endsSession(identity.session, identity.issued))
+          this.#end(follower, { kind: "invalid", outcome: outcomeOf(ended), ended });
+      } else if (isForSession) this.#onSessionEvent(follower, event);
       else this.#checkAfter(follower, event);
     }
+  }
+
+  /** Records whose session it is, and applies the group events that arrived before that was known. */
+  #identify(follower: Follower, session: Session, snapshot: SessionSnapshot | undefined): void {
+    if (snapshot !== undefined) follower.identity = { session, issued: snapshot.issued };
+    for (const missed of this.#index.identify(follower, session)) this.#onEvent(missed, [follower]);
   }
 
   #onSessionEvent(follower: Follower, event: RevocationEvent): void {
@@ -224,33 +273,42 @@ export class Followers {
     follower.isAfterReset = false;
     follower.timer = this.#options.clock.setTimer(Math.min(delayMs, TIMER_MAX_MS), () => {
       follower.isAfterReset = false;
-      this.#check(follower);
+      follower.dueSinceMs ??= this.#options.clock.monotonicMs();
+      markOutdated(follower);
+      if (follower.check === "none") this.#queue.add(follower);
     });
   }
 
+  /** Checks a follower now, whatever the number of rechecks in flight. */
   #check(follower: Follower): void {
     markOutdated(follower);
-    if (follower.check !== "none" || !this.#index.has(follower)) return;
+    this.#queue.delete(follower);
+    // oxlint-disable-next-line typescript/no-floating-promises -- it handles its own failures
+    if (follower.check === "none") this.#runCheck(follower);
+  }
+
+  async #runCheck(follower: Follower): Promise<void> {
+    if (!this.#index.has(follower)) return;
     follower.check = "running";
-    inBackground(() => {
-      this.#recheck(follower).catch(() => {
-        this.#onUnavailable(follower, { kind: "unavailable", reason: "internal" });
-      });
-    });
+    try {
+      await inBackground(() => this.#recheck(follower));
+    } catch {
+      this.#onUnavailable(follower, { kind: "unavailable", reason: "internal" });
+    }
   }
 
   async #recheck(follower: Follower): Promise<void> {
     const result = await this.#sessionCheck.run(follower);
     const { validation } = result;
-    if (validation.kind === "valid" && validation.session.subject !== follower.session?.subject) {
-      for (const missed of this.#index.identify(follower, validation.session))
-        this.#checkAfter(follower, missed);
-    }
+    const timing = { nowMs: this.#options.clock.monotonicMs(), gapMaxMs: this.#options.boundMs() };
+    this.#failing.record(partitionOf(follower.sessionId), validation, timing);
+    if (validation.kind === "valid")
+      this.#identify(follower, validation.session, result.sourceEntry?.snapshot);
     const isOutdated = follower.check === "outdated";
     follower.check = "none";
     if (!this.#index.has(follower)) return;
     if (isOutdated) {
-      this.#check(follower);
+      await this.#runCheck(follower);
       return;
     }
     switch (validation.kind) {
@@ -294,6 +352,7 @@ export class Followers {
       !partition.covers(sourceEntry.snapshot.asOf);
     if (isBeforeReset) follower.rotation = "defensive";
     follower.failingSinceMs = undefined;
+    follower.dueSinceMs = undefined;
     follower.backoff.reset();
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
@@ -335,6 +394,8 @@ export class Followers {
   }
 
   #end(follower: Follower, verdict: Validation): void {
+    // Another follower's listener may have closed this one.
+    if (!this.#index.has(follower)) return;
     this.#remove(follower);
     callService(() => {
       follower.controller.abort(verdict);
@@ -343,6 +404,7 @@ export class Followers {
 
   #remove(follower: Follower): void {
     this.#index.delete(follower);
+    this.#queue.delete(follower);
     follower.timer?.cancel();
   }
 }

@@ -30,7 +30,10 @@ const UNRELATED = [
   revoked(rev(1), { target: TENANT, tenantId: "other" }),
 ];
 
-/** Follows one session for each of `count` users. Every check waits for `respond`. */
+/**
+ * Follows one session for each of `count` users. Every check waits for `respond`, whose result has
+ * no issue revision, so that even a revocation causes a recheck.
+ */
 function follow(count: number) {
   const clock = new ManualClock();
   const counts = { checks: 0, reads: 0 };
@@ -58,6 +61,7 @@ function follow(count: number) {
     clock,
     randomness: { fraction: () => 0.5, requestId: () => "", secret: () => Buffer.alloc(32) },
     followersMax: count,
+    inFlightMax: count,
     unprovenMaxMs: 30_000,
     queries: {
       fromCache: () => undefined,
@@ -65,6 +69,7 @@ function follow(count: number) {
       validateFollowed: () => expect.fail("The sessions have no token family"),
       read: () => expect.fail("No token is retired"),
     },
+    findCached: () => undefined,
     partitions: () => [],
     boundMs: () => L_MS,
     isCovered: () => true,
