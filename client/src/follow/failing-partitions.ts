@@ -5,27 +5,34 @@ import type { Validation } from "../validation/validation.ts";
  * of rechecks makes no call of its own, so only the others' results reveal an outage.
  */
 export class FailingPartitions {
-  /** The first and the latest failure of each partition's current run, on the monotonic clock. */
-  readonly #runs = new Map<number, { readonly firstMs: number; readonly lastMs: number }>();
+  readonly #runs = new Map<number, FailureRun>();
 
   /** Records a check's result. A failure more than `gapMaxMs` after the last one starts a new run. */
   record(partition: number, result: Validation, { nowMs, gapMaxMs }: RunTiming): void {
     if (result.kind === "unavailable") {
       const run = this.#runs.get(partition);
       const firstMs = run !== undefined && nowMs - run.lastMs <= gapMaxMs ? run.firstMs : nowMs;
-      this.#runs.set(partition, { firstMs, lastMs: nowMs });
+      this.#runs.set(partition, { firstMs, lastMs: nowMs, result });
     } else if (result.kind !== "valid" || result.source === "authority") {
       this.#runs.delete(partition);
     }
   }
 
-  /** Returns the partitions whose run of failures has lasted for `durationMs`, and continues. */
-  find(durationMs: number, { nowMs, gapMaxMs }: RunTiming): ReadonlySet<number> {
-    const found = new Set<number>();
-    for (const [partition, { firstMs, lastMs }] of this.#runs)
-      if (lastMs - firstMs >= durationMs && nowMs - lastMs <= gapMaxMs) found.add(partition);
+  /** Returns the latest failure of each partition whose run has lasted `durationMs`, and continues. */
+  find(durationMs: number, { nowMs, gapMaxMs }: RunTiming): ReadonlyMap<number, Validation> {
+    const found = new Map<number, Validation>();
+    for (const [partition, { firstMs, lastMs, result }] of this.#runs)
+      if (lastMs - firstMs >= durationMs && nowMs - lastMs <= gapMaxMs)
+        found.set(partition, result);
     return found;
   }
+}
+
+/** Consecutive failures in one partition. The times are on the monotonic clock. */
+interface FailureRun {
+  readonly firstMs: number;
+  readonly lastMs: number;
+  readonly result: Validation;
 }
 
 interface RunTiming {

@@ -203,8 +203,9 @@ export class Followers {
     for (const follower of this.#index.all()) {
       const partition = partitionOf(follower.sessionId);
       const isOverdue = nowMs - (follower.dueSinceMs ?? nowMs) >= unprovenMaxMs;
-      if (!unproven.has(partition) && !(isOverdue && failing.has(partition))) continue;
-      this.#end(follower, { kind: "unavailable", reason: "timeout" });
+      const failure = isOverdue ? failing.get(partition) : undefined;
+      if (unproven.has(partition)) this.#end(follower, { kind: "unavailable", reason: "timeout" });
+      else if (failure !== undefined) this.#end(follower, failure);
     }
   }
 

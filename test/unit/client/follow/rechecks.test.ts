@@ -132,7 +132,7 @@ describe("the rechecks after a reset", () => {
       }
 
       expect([abortedCounts[30], abortedCounts.at(-1)]).toEqual([0, SLOW.count]);
-      expect(follows.at(-1)?.signal.reason).toMatchObject({ kind: "unavailable" });
+      expect(follows.at(-1)?.signal.reason).toEqual({ kind: "unavailable", reason: "unreachable" });
     },
   );
 });

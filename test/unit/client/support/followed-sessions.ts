@@ -55,7 +55,7 @@ export async function createFollowing(options: Partial<SessionClientOptions> = {
     takeCalls,
     accept,
     fail: async (calls: readonly Call[]) => {
-      for (const call of calls) call.reply.reject(authorityError("timeout"));
+      for (const call of calls) call.reply.reject(authorityError("unreachable"));
       await settle();
     },
     /** Follows sessions, and confirms each. */
