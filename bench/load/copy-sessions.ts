@@ -8,12 +8,14 @@ import { seedHotSet, type BenchInstance } from "./instance.ts";
 
 /** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */
 const COPY = `
-local token, family, created = unpack(redis.call('HMGET', KEYS[1], 'token', 'family', 'created'))
+local token, family, created, facts =
+  unpack(redis.call('HMGET', KEYS[1], 'token', 'family', 'created', 'facts'))
+local original_id = KEYS[1]:sub(#KEYS[2] + 1)
 for at = 1, #ARGV, 2 do
   local id, digest = ARGV[at], ARGV[at + 1]
   local key, subject = KEYS[2] .. id, id:sub(3)
   redis.call('COPY', KEYS[1], key)
-  redis.call('HSET', key, 'token', digest, 'subject', subject,
+  redis.call('HSET', key, 'token', digest, 'subject', subject, 'facts', (facts:gsub(original_id, id)),
     'family', (family:gsub(token:sub(1, 16), digest:sub(1, 16))))
   redis.call('ZADD', KEYS[3] .. subject, created, id)
 end`;
