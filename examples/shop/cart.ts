@@ -32,7 +32,7 @@ export function cartRoutes(sessions: SessionClient): Router {
       throw new Problem(404, "This coat is not in the shop.");
     const step = field(req, "change") === "remove" ? -1 : 1;
     // Create an anonymous session when a visitor first changes the cart. Browsing needs no session.
-    let session = await req.coatcheck.ensure();
+    let session = await req.coatcheck.ensureAnySession();
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const cart = cartOf(session);
       cart[id] = Math.max(0, (cart[id] ?? 0) + step);
@@ -107,7 +107,7 @@ function shopPage(req: Request): string {
       </li>`,
   );
   const reminder =
-    (req.coatcheck.session?.subject ?? "") !== "" &&
+    req.coatcheck.session !== undefined &&
     form(req, "/reminder", html`<button class="quiet">Remind me later</button>`);
   const checkOut = html`<a class="button" href="/checkout">Check out</a>${reminder}`;
   return page(
@@ -122,7 +122,7 @@ function shopPage(req: Request): string {
       </section>
       <section>
         <h2>Your cart</h2>
-        ${cartView(req, cartOf(req.coatcheck.session), checkOut)}
+        ${cartView(req, cartOf(req.coatcheck.anySession), checkOut)}
       </section>
     </div>`,
   );

@@ -24,7 +24,7 @@ export function warning(message: string): Html | false {
 /** Renders a page with the navigation for a logged-in user or an anonymous visitor. */
 export function page(req: Request, title: string, content: Html): string {
   const links =
-    (req.coatcheck.session?.subject ?? "") === ""
+    req.coatcheck.session === undefined
       ? html`<a href="/login">Log in</a>`
       : html`<a href="/account">Account</a>
           <a href="/devices">Devices</a>

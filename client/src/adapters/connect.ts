@@ -20,7 +20,7 @@ import { SessionRefusal } from "../web/refusal.ts";
 import { onAbort } from "../web/request-end.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
-import { runHandler } from "../web/session-actions.ts";
+import { runHandler, SessionActions } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export * from "./common.ts";
@@ -147,7 +147,7 @@ function follow(
   const closed = new AbortController();
   visit.closeWithSession(closed.abort.bind(closed));
   const ended = AbortSignal.any([request.signal, closed.signal]);
-  const hasSession = visit.coatcheck.session !== undefined;
+  const hasSession = SessionActions.stateOf(visit.coatcheck).session !== undefined;
   // Without a session, the handler decides what a deadline or a shutdown means, as in plain Connect.
   const signal = hasSession ? ended : closed.signal;
   async function* messages(): StreamRequest["message"] {

@@ -218,7 +218,7 @@ export function coatcheck(
           onReceiveHalfClose: (callHandler) => {
             const known = caller;
             const next = known ? runHandler.bind(undefined, known, callHandler) : callHandler;
-            if (requestStream || known?.session === undefined) next();
+            if (requestStream || !known || !SessionActions.stateOf(known).session) next();
             else attempt(() => andThen(requireAgain(known, rule), next), fail);
           },
           // grpc-js calls this whenever a call ends, not only on cancellation.

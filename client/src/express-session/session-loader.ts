@@ -136,6 +136,9 @@ export class SessionLoader {
       if (state.session === undefined) state.request.native.coatcheck = visit.coatcheck;
       throw visit.refusal;
     }
+    // Applications get guests here without asking for them, and their data is in `req.session`, so
+    // code that mistook a guest for no session would fail silently.
+    state.showsGuest = true;
     const options = this.#options;
     // Separate secrets made applications ignore each other's sessions. The client id does that here.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();

@@ -290,7 +290,7 @@ export class StoredSession {
     if (subject === "") {
       // A replaced session is no obstacle, because the second request of a double click must succeed.
       if (anonymousLoss === "other") throw new SessionRefusal("revoked");
-      await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, idle) });
+      await this.#actions.ensureAnySession({ ...terms, attributes: toAttributes(draft, idle) });
       return;
     }
     const isForgiven =

@@ -51,7 +51,8 @@ export class FetchRequest implements GateRequest<Request> {
     // A WebSocket outlives Hono's placeholder response, so the end of that response ends nothing.
     const isUpgraded =
       this.native.headers.has("upgrade") && response.status === 200 && response.body === null;
-    const mayFollow = visit.coatcheck.session !== undefined || this.#ending.hasListeners;
+    const { session } = SessionActions.stateOf(visit.coatcheck);
+    const mayFollow = session !== undefined || this.#ending.hasListeners;
     const onEnd = mayFollow && !isUpgraded ? this.end : undefined;
     const copy = copyResponse(response, { incoming: this, visit, onEnd });
     if (isUpgraded) this.#followSocket(visit);

@@ -160,7 +160,10 @@ export interface Rule extends Requirements {
    * id is refused with `wrong-client`.
    */
   readonly audienceClientIds?: readonly string[];
-  /** Whether an anonymous session satisfies the rule. Defaults to `false`. */
+  /**
+   * Whether an anonymous session satisfies the rule. The request's `session` then holds a guest's
+   * session too. Defaults to `false`.
+   */
   readonly allowAnonymous?: boolean;
   /**
    * Set this to `false` to respond with 503 to a stale session that the adapter's

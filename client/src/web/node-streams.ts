@@ -84,7 +84,7 @@ export function closeExchange(visit: Visit, exchange: Exchange, refusal: Session
 function followPolling(visit: Visit, request: EngineRequest, response: ServerResponse): void {
   const isFirst = (request._query?.sid ?? "") === "";
   if (!isFirst) PollingConnection.join({ request, output: response });
-  if (!isFirst || visit.coatcheck.session === undefined) return;
+  if (!isFirst || SessionActions.stateOf(visit.coatcheck).session === undefined) return;
   handshakes.add(request.headers);
   const connection =
     PollingConnection.startedBy(request) ?? new PollingConnection(request, response);

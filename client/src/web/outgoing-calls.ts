@@ -39,6 +39,7 @@ async function exchange(
 ): Promise<{ readonly token: Token; readonly signedSession: Token | undefined }> {
   const { session, staleMaxMs, admitted } = state;
   if (state.gateRefusal !== undefined) throw state.gateRefusal;
+  state.expectGuestSeen();
   state.sessionData?.expectSameUser();
   if (session === undefined) throw state.refuse();
   state.expectOwnToken();
@@ -78,8 +79,9 @@ export async function delegationHeaders(
   coatcheck: RequestSession,
   terms: DelegationTerms,
 ): Promise<Record<string, string>> {
-  const { token, signedSession } = await exchange(stateOf(coatcheck), terms, true);
-  const forwarded = { version: coatcheck.session?.version };
+  const state = stateOf(coatcheck);
+  const { token, signedSession } = await exchange(state, terms, true);
+  const forwarded = { version: state.session?.version };
   return headersOf(token.reveal(), forwarded, signedSession?.reveal());
 }
 
@@ -95,6 +97,7 @@ export function forwardingHeaders(coatcheck: RequestSession): Record<string, str
   const state = stateOf(coatcheck);
   const { token = "", binding, session, validation, isPassive, isDelegated } = state;
   if (validation.kind === "unavailable") throw state.refuse();
+  state.expectGuestSeen();
   state.sessionData?.expectSameUser();
   if (session === undefined) return {};
   const forwarded = { version: session.version, ...(!isDelegated && { binding, isPassive }) };

@@ -21,8 +21,8 @@ import type { Rule } from "./gate-options.ts";
 export type Issued = Pick<CreatedSession, "session" | "token" | "recoveryToken">;
 
 /**
- * The options of `ensure`. The policy defaults to `"anonymous"`, and the device's IP address and
- * user agent default to those of the request.
+ * The options of `ensureAnySession`. The policy defaults to `"anonymous"`, and the device's IP
+ * address and user agent default to those of the request.
  */
 export type StartOptions = Omit<CreateDetails, "requestId">;
 
@@ -58,13 +58,25 @@ export interface RenewOptions extends AuthenticationFacts {
  */
 export interface RequestSession {
   /**
-   * The request's session, which may be anonymous, or `undefined` if it has none. It is valid, or
-   * stale if the adapter's `maxStaleOnErrorMs` allows that.
+   * The logged-in user's session, or `undefined` if the request has none. It is valid, or stale if
+   * the adapter's `maxStaleOnErrorMs` allows that. It holds a guest's anonymous session only after a
+   * rule with `allowAnonymous`, and in the express-session replacement.
    */
   readonly session: Session | undefined;
   /**
+   * The request's session, whether it is a user's or a guest's. Use it for a guest's data, such as a
+   * cart, and as a cache key. It proves no login, and all guests have the subject `""`.
+   *
+   * If a request has read `session` or `validation` and missed its guest there, it must read this
+   * member or call `ensureAnySession` before it uses the guest's data. Otherwise these throw an
+   * `Error`: a rule with `allowAnonymous`, `update`, a `login` that sets one of the guest's
+   * attributes, and the functions that forward or delegate the session.
+   */
+  readonly anySession: Session | undefined;
+  /**
    * The latest validation result for the request's token. It explains why `session` is `undefined`,
-   * and has the kind `stale` if the session could not be confirmed.
+   * for a guest with the outcome `anonymous`. It has the kind `stale` if the session could not be
+   * confirmed.
    */
   readonly validation: Validation;
   /**
@@ -73,10 +85,10 @@ export interface RequestSession {
    */
   require(rule?: Rule): Promise<Session>;
   /**
-   * Returns the request's session, and creates an anonymous one if it has none. The adapter creates
-   * a session only when a handler asks for one. Requires the `issuer` role.
+   * Returns `anySession`, and creates an anonymous session if the request has none. The adapter
+   * creates a session only when a handler asks for one. Requires the `issuer` role.
    */
-  ensure(options?: StartOptions): Promise<Session>;
+  ensureAnySession(options?: StartOptions): Promise<Session>;
   /**
    * Starts a session for an authenticated user and sets the cookie. If the request has an anonymous
    * session with the adapter's `clientId`, the new session inherits its attributes. If the request

@@ -51,6 +51,8 @@ const LOGIN: Schema<LoginOptions> = {
   removeAttributes: ROTATE.removeAttributes,
 };
 
+const HIDDEN_GUEST: Validation = { kind: "invalid", outcome: "anonymous" };
+
 /** A session's authentication, whose time may be unknown. */
 export type Authentication = Pick<Session, "authenticatedAtMs" | "aal" | "amr">;
 
@@ -108,18 +110,36 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   get session(): Session | undefined {
+    return this.#hideGuest() ? undefined : this.#state.session;
+  }
+
+  get anySession(): Session | undefined {
+    this.#state.hasReadAnySession = true;
     return this.#state.session;
   }
 
   get validation(): Validation {
-    return this.#state.validation;
+    return this.#hideGuest() ? HIDDEN_GUEST : this.#state.validation;
   }
 
-  async require(rule?: Rule): Promise<Session> {
-    return await this.check(readRule(rule));
+  /** Returns true if the request has a guest whom the handler must not see, and records that. */
+  #hideGuest(): boolean {
+    const state = this.#state;
+    const isHidden = !state.showsGuest && state.session?.subject === "";
+    if (isHidden) state.hasMissedGuest = true;
+    return isHidden;
   }
 
-  /** Like `require`, but a cache hit does not wait. `rule` must come from `readRule`. */
+  async require(given?: Rule): Promise<Session> {
+    const rule = readRule(given);
+    this.#state.showGuestIfAllowed(rule);
+    return await this.check(rule);
+  }
+
+  /**
+   * Like `require`, but a cache hit does not wait, and a guest stays hidden. `rule` must come from
+   * `readRule`.
+   */
   check(rule: Rule): Awaitable<Session> {
     if (rule.follow !== undefined) setFollowed(this.#state.request, rule.follow);
     const mismatch = mismatchOf(this.#validSession(), rule);
@@ -129,8 +149,10 @@ export class SessionActions<Native> implements RequestSession {
     return this.#revalidate(Object.fromEntries(requirements), false);
   }
 
-  async ensure(options: StartOptions = {}): Promise<Session> {
-    if (this.validation.kind === "stale" || this.#state.isDelegated) return this.#validSession();
+  async ensureAnySession(options: StartOptions = {}): Promise<Session> {
+    const state = this.#state;
+    state.hasReadAnySession = true;
+    if (state.validation.kind === "stale" || state.isDelegated) return this.#validSession();
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
       // Do not create a session here, because its cookie would replace the one that a login has
@@ -187,6 +209,8 @@ export class SessionActions<Native> implements RequestSession {
     // A session keeps its client id, so only carry over an anonymous session of this adapter's
     // client.
     if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
+      if ([...entriesOf(input.attributes)].some(([key]) => session.attributes.has(key)))
+        this.#state.expectGuestSeen();
       const bound = await sessions.rotate(token, {
         ...details,
         trigger: "login",
@@ -268,12 +292,14 @@ export class SessionActions<Native> implements RequestSession {
 
   /** Makes `update` refuse these keys, which the session's predecessor had to keep. */
   keep(keys: ReadonlySet<string>): void {
-    if (this.session !== undefined) this.#baselineOf(this.session).keep(keys);
+    const { session } = this.#state;
+    if (session !== undefined) this.#baselineOf(session).keep(keys);
   }
 
   #changeAttributes(write: (session: Session) => Promise<UpdatedSession>): Promise<UpdatedSession> {
     return this.#change(async (state) => {
       this.#validSession();
+      state.expectGuestSeen();
       // The update names only the session id, so first check that a rotation has not invalidated
       // this token.
       const session = state.justValidated ?? (await this.#revalidate());
@@ -359,8 +385,8 @@ export class SessionActions<Native> implements RequestSession {
   follow(options?: FollowOptions): Follow {
     // `follow` does not check the binding, so do not follow a token that this request's validation
     // rejected.
-    if (this.session !== undefined) return followToken(this.#state, options);
-    return abortedFollow(this.validation);
+    if (this.#state.session !== undefined) return followToken(this.#state, options);
+    return abortedFollow(this.#state.validation);
   }
 
   csrfToken(): string {
@@ -381,8 +407,9 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   #validSession(): Session {
-    if (this.session === undefined) throw this.#state.refuse();
-    return this.session;
+    const { session } = this.#state;
+    if (session === undefined) throw this.#state.refuse();
+    return session;
   }
 
   /** Validates again, because a slow request body may have arrived since the first validation. */

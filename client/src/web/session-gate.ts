@@ -180,6 +180,7 @@ class OpenVisit<Native> implements Visit {
 export function refusalOf(visit: Visit, rule?: Rule): Awaitable<SessionRefusal | undefined> {
   const { refusal, coatcheck } = visit;
   if (refusal !== undefined || rule === undefined) return refusal;
+  SessionActions.stateOf(coatcheck).showGuestIfAllowed(rule);
   if (SessionActions.isKnownToSatisfy(coatcheck, rule)) return undefined;
   return recover(
     () => andThen(SessionActions.of(coatcheck).check(rule), () => undefined),

@@ -24,7 +24,7 @@ import type { Validation } from "../validation/validation.ts";
 import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.ts";
 import { decodeForwarded, FORWARDED_HEADER, SIGNED_SESSION_HEADER } from "./forwarding.ts";
 import type { GateContext, GateRequest } from "./gate-context.ts";
-import { staleLimit } from "./gate-options.ts";
+import { type Rule, staleLimit } from "./gate-options.ts";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.ts";
 import { type ConnectionCloser, followToken } from "./request-follower.ts";
 import type { Issued } from "./request-session.ts";
@@ -97,6 +97,12 @@ export class VisitState<Native> {
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
+  /** True if the handler's `session` and `validation` show a guest too. */
+  showsGuest = false;
+  /** True if the handler has asked for the session in a way that includes guests. */
+  hasReadAnySession = false;
+  /** True if the handler has read `session` or `validation` while they hid a guest. */
+  hasMissedGuest = false;
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
@@ -167,6 +173,24 @@ export class VisitState<Native> {
   expectChecked(): void {
     const { kind } = this.validation;
     if (kind === "unavailable" || kind === "stale") throw this.refuse();
+  }
+
+  /**
+   * Throws if the handler is about to use a guest's data, although it believes that the request has
+   * no session. It would overwrite that data, or cache it under the key of visitors without one.
+   */
+  expectGuestSeen(): void {
+    if (!this.hasMissedGuest || this.hasReadAnySession || this.session?.subject !== "") return;
+    throw new Error(
+      "Cannot use the guest's session: this request has read coatcheck.session or coatcheck.validation, which hide guests. Read coatcheck.anySession instead in code that runs for guests, such as a cart, a cache key or a logger",
+    );
+  }
+
+  /** Shows the handler a guest from now on, if the application's rule accepts guests. */
+  showGuestIfAllowed({ allowAnonymous }: Rule): void {
+    if (allowAnonymous !== true) return;
+    this.expectGuestSeen();
+    this.showsGuest = true;
   }
 
   /** Throws a 403 refusal if the request has a delegation token. */

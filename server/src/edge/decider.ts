@@ -118,6 +118,7 @@ export class Decider {
         const isUndecidable =
           request.ipAddress === undefined &&
           request.action !== "logout" &&
+          visit.coatcheck.anySession === undefined &&
           (await needsAddress(visit.coatcheck, request.header, {
             tenantId: rule.tenantId,
             ...settings,
@@ -164,7 +165,7 @@ export class Decider {
       await coatcheck.logout();
       return {};
     }
-    if (isOptional && coatcheck.session === undefined) return {};
+    if (isOptional && coatcheck.anySession === undefined) return {};
     if (action === "show" || audience === undefined || signer === undefined) {
       const shown = identityOf(await coatcheck.require(requirements), attributes);
       return {

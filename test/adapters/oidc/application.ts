@@ -16,7 +16,7 @@ export function application(
   app.use(auth);
   app.get("/login", async (req, res) => {
     const verifier = openid.randomPKCECodeVerifier();
-    await req.coatcheck.ensure();
+    await req.coatcheck.ensureAnySession();
     await req.coatcheck.update({ set: { verifier } });
     const target = openid.buildAuthorizationUrl(config, {
       redirect_uri: `${url}/callback`,
@@ -28,7 +28,7 @@ export function application(
   });
   app.get("/callback", async (req, res) => {
     const tokens = await openid.authorizationCodeGrant(config, new URL(req.originalUrl, url), {
-      pkceCodeVerifier: req.coatcheck.session?.attributes.get("verifier") ?? "",
+      pkceCodeVerifier: req.coatcheck.anySession?.attributes.get("verifier") ?? "",
       idTokenExpected: true,
     });
     const provider = providerLogin(tokens.claims());

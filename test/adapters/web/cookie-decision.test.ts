@@ -81,7 +81,7 @@ describe.each(Object.entries(WEB_FRAMEWORKS))("in %s", (_name, framework) => {
 
     expect((await second.get("open", { headers })).is).toBe("200 nobody");
     expect(
-      (await second.post((coatcheck) => coatcheck.ensure(), { headers })).cookies,
+      (await second.post((coatcheck) => coatcheck.ensureAnySession(), { headers })).cookies,
     ).toHaveLength(1);
 
     expect((await browser.get("open", { headers })).is).toBe("200 ada");

@@ -88,7 +88,9 @@ describe("a delegation token", () => {
     let passed;
     await service.post((coatcheck) => (passed = forwardingHeaders(coatcheck)), { headers });
     expect(passed).toEqual(headers);
-    expect((await service.post((coatcheck) => coatcheck.ensure(), { headers })).is).toBe("200 ada");
+    expect((await service.post((coatcheck) => coatcheck.ensureAnySession(), { headers })).is).toBe(
+      "200 ada",
+    );
     expect(
       (await service.post((coatcheck) => coatcheck.require({ minAal: 3 }), { headers })).is,
     ).toBe("403 insufficient-aal");

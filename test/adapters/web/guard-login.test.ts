@@ -13,7 +13,7 @@ describe.each(FRAMEWORKS)("guardLogin on %s", (_name, framework) => {
     "refuses a login that a reset overtook (visitor first: %s)",
     async (wasVisitor) => {
       const { browser, sessions } = await openSite(framework, GUARDED);
-      if (wasVisitor) await browser.post((c) => c.ensure());
+      if (wasVisitor) await browser.post((c) => c.ensureAnySession());
 
       const { is } = await browser.post(async (c) => {
         await asAnotherCaller(() => sessions.revokeSubject("ada"));

@@ -49,7 +49,7 @@ async function start(framework = onNode, visitor: "new" | "guest" | "user" = "ne
   const warnings = collectWarnings();
   const site = await openSite(framework);
   const { browser, sessions } = site;
-  if (visitor === "guest") await browser.post((c) => c.ensure());
+  if (visitor === "guest") await browser.post((c) => c.ensureAnySession());
   if (visitor === "user") await browser.logIn();
   /** Runs the steps in a handler, which then logs Ada in. */
   async function logInAfter(...steps: Step[]): Promise<string> {

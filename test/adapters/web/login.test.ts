@@ -25,7 +25,10 @@ describe("a login", () => {
       });
     });
 
-    expect([is, (await browser.post((c) => c.ensure())).is]).toEqual(["200 nobody", "200"]);
+    expect([is, (await browser.post((c) => c.ensureAnySession())).is]).toEqual([
+      "200 nobody",
+      "200",
+    ]);
   });
 });
 
@@ -35,7 +38,7 @@ describe.each(FRAMEWORKS)("a login on %s", (_name, framework) => {
     async (wasVisitor) => {
       const { browser } = await openSite(framework);
       const request = { headers: { "user-agent": "Phone/1" } };
-      if (wasVisitor) await browser.post((c) => c.ensure());
+      if (wasVisitor) await browser.post((c) => c.ensureAnySession());
 
       await browser.post((c) => c.login({ subject: "ada" }), request);
 

@@ -7,7 +7,12 @@ import { ROOT } from "../../kit/process/child.ts";
 
 /** Returns the code block of a page in docs/sdk whose first line names this file. */
 export function recipe(file: string, page: string): string {
-  const blocks = readFileSync(`${ROOT}docs/sdk/${page}`, "utf8").split("```");
+  return recipeIn(readFileSync(`${ROOT}docs/sdk/${page}`, "utf8"), file);
+}
+
+/** Like `recipe`, for the text of a page. */
+export function recipeIn(markdown: string, file: string): string {
+  const blocks = markdown.split("```");
   const block = blocks.find((text) => text.startsWith(`${file.slice(-2)}\n// ${file}\n`));
   if (block === undefined) throw new Error(`The manual has no block for ${file}`);
   return block.slice("ts".length);

@@ -38,7 +38,7 @@ it.for([
       findUser: (id: string) => ({ id }),
     });
     const port = await listenDuringTest(createServer(app));
-    if (isGuest) await browser.post((visit) => visit.ensure());
+    if (isGuest) await browser.post((visit) => visit.ensureAnySession());
 
     const response = await fetch(`http://127.0.0.1:${port}/login`, {
       method: "POST",

@@ -154,10 +154,10 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect(await browser.get("user")).toMatchObject({ is: "503 unavailable", cookies: [] });
   });
 
-  it("creates one anonymous session for concurrent ensure() calls, and keeps its attributes at login", async () => {
+  it("creates one anonymous session for concurrent ensureAnySession() calls, and keeps its attributes at login", async () => {
     const { browser } = await openSite(framework);
     const started = await browser.post(async (c) => {
-      const [one, other] = await Promise.all([c.ensure(), c.ensure()]);
+      const [one, other] = await Promise.all([c.ensureAnySession(), c.ensureAnySession()]);
       expect(other.sessionId).toBe(one.sessionId);
       await c.update({ set: { cart: "hat" } });
       await c.require({ allowAnonymous: true });
@@ -171,7 +171,10 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     const { subject, policy, attributes } = await browser.session();
     expect([subject, policy, attributes.get("cart")]).toEqual(["ada", "default", "hat"]);
     expect(await planted.get("user")).toMatchObject({ is: "401 rotated", cookies: [] });
-    expect(await planted.post((c) => c.ensure())).toMatchObject({ is: "401 rotated", cookies: [] });
+    expect(await planted.post((c) => c.ensureAnySession())).toMatchObject({
+      is: "401 rotated",
+      cookies: [],
+    });
   });
 
   it("ends the previous user's session at login, and sends no cookie to a request with the replaced token", async () => {

@@ -77,7 +77,7 @@ export async function startApplication(
     options,
     async handle(coatcheck, name) {
       await handlers.get(name)?.(coatcheck);
-      return coatcheck.session?.subject ?? "nobody";
+      return coatcheck.anySession?.subject ?? "nobody";
     },
   });
   onTestFinished(served.close);
@@ -177,7 +177,7 @@ export class Browser {
   /** Returns the session as a handler sees it. */
   async session(): Promise<Session> {
     let seen: Session | undefined;
-    await this.get("open", { handler: ({ session }) => (seen = session) });
+    await this.get("open", { handler: ({ anySession }) => (seen = anySession) });
     return seen ?? expect.fail("there is no session");
   }
 }

@@ -98,7 +98,7 @@ describe("a stale session (S-22)", () => {
   it("can be read and followed, but fails a rule with allowStale: false", async () => {
     const { browser, clock } = await start(onNode);
 
-    expect((await browser.post((c) => c.ensure())).is).toBe("200 ada");
+    expect((await browser.post((c) => c.ensureAnySession())).is).toBe("200 ada");
     expect((await browser.post((c) => c.require({ allowStale: false }))).is).toBe(UNAVAILABLE);
     const aborted: boolean[] = [];
     await browser.post(async (c) => {

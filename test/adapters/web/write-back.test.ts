@@ -339,7 +339,7 @@ describe("update", () => {
     await browser.post((c) => c.logout());
 
     await run(async (c) => {
-      await c.ensure();
+      await c.ensureAnySession();
       await c.update({ set: ADMIN });
       const { session } = await c.login({ subject: "bob" });
       await office.updateSubject("bob", DEMOTION);

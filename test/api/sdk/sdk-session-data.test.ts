@@ -53,9 +53,9 @@ describe("attributes in a Map", () => {
     for (const { session } of results) expect(new Map(session.attributes)).toEqual(CART);
   });
 
-  it("are accepted by ensure, update and login in a handler", async () => {
+  it("are accepted by ensureAnySession, update and login in a handler", async () => {
     const { browser } = await start();
-    await browser.post((coatcheck) => coatcheck.ensure({ attributes: CART }));
+    await browser.post((coatcheck) => coatcheck.ensureAnySession({ attributes: CART }));
     await browser.post((coatcheck) => coatcheck.update({ set: new Map([["theme", "dark"]]) }));
     await browser.logIn({ attributes: new Map([["role", "buyer"]]) });
     const { attributes } = await browser.session();
@@ -75,7 +75,7 @@ describe("a login with session data", () => {
   it.for(["an anonymous session", "no session"])("stores all of it after %s", async (before) => {
     const { sessions, browser } = await start();
     if (before !== "no session") {
-      await browser.post((coatcheck) => coatcheck.ensure({ attributes: { state: "1" } }));
+      await browser.post((coatcheck) => coatcheck.ensureAnySession({ attributes: { state: "1" } }));
     }
 
     expect((await browser.logIn({ ...data, removeAttributes: ["state"] })).is).toBe("200 ada");
@@ -88,7 +88,7 @@ describe("a login with session data", () => {
 
   it.for(["attributes", "privateAttributes"])("changes nothing if %s is too large", async (key) => {
     const { sessions, browser } = await start();
-    await browser.post((coatcheck) => coatcheck.ensure({ attributes: CART }));
+    await browser.post((coatcheck) => coatcheck.ensureAnySession({ attributes: CART }));
     const { token } = browser;
     const { sessionId, version } = await browser.session();
     let failure: unknown;

@@ -38,9 +38,9 @@ describe.for(Object.entries(CALLBACK_SERVERS))("a form_post callback in %s", ([,
   it("keeps the visitor's cart and ends the earlier session", async () => {
     const { sessions } = await openSite(onNode);
     const server = await start(sessions, async (coatcheck, { code = "", state }) => {
-      if (code === "visit") await coatcheck.ensure({ attributes: { cart: "coat" } });
+      if (code === "visit") await coatcheck.ensureAnySession({ attributes: { cart: "coat" } });
       else await coatcheck.login({ subject: code });
-      return `done ${JSON.stringify([coatcheck.session?.attributes.get("cart"), state])}`;
+      return `done ${JSON.stringify([coatcheck.anySession?.attributes.get("cart"), state])}`;
     });
     const { port, close } = await listen(server);
     onTestFinished(close);

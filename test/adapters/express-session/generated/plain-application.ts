@@ -98,7 +98,7 @@ async function handle(path: string, coatcheck: RequestSession): Promise<string> 
 function handleOf(coatcheck: RequestSession, { inspect, termsOf }: PlainInstance): Handle {
   return {
     view: () => {
-      const user = coatcheck.session?.attributes.get("user");
+      const user = coatcheck.anySession?.attributes.get("user");
       return {
         data: {},
         user: user === undefined ? undefined : (JSON.parse(user) as User),
@@ -107,7 +107,7 @@ function handleOf(coatcheck: RequestSession, { inspect, termsOf }: PlainInstance
     },
     supports: (operation) => {
       const needsUser = "user" in operation && operation.user === "same";
-      if (needsUser && coatcheck.session?.attributes.has("user") !== true) return false;
+      if (needsUser && coatcheck.anySession?.attributes.has("user") !== true) return false;
       return SUPPORTED.includes(operation.do);
     },
     apply: async (operation, user) => {
@@ -120,7 +120,7 @@ function handleOf(coatcheck: RequestSession, { inspect, termsOf }: PlainInstance
           attributes,
         });
       } else if ("key" in operation) {
-        await coatcheck.ensure();
+        await coatcheck.ensureAnySession();
         const { key } = operation;
         await coatcheck.update(
           operation.do === "write" ? { set: { [key]: "1" } } : { remove: [key] },

@@ -8,12 +8,16 @@ import { connectNodeAdapter, createConnectTransport } from "@connectrpc/connect-
 import { Account } from "./connect-service.ts";
 import { type Framework, type OpenResponse, OWN_HEADERS, RULES, serve } from "./framework.ts";
 
-const METHODS = { open: "logIn", user: "me", strong: "pay" } as const;
+const METHODS = { open: "logIn", user: "me", guest: "read", strong: "pay" } as const;
 
 export const onConnect: Framework = async ({ sessions, options, handle }) => {
   const auth = coatcheck(sessions, {
     ...options,
-    rules: { "/shop.Account/LogIn": "optional", "/shop.Account/Pay": RULES.strong },
+    rules: {
+      "/shop.Account/LogIn": "optional",
+      "/shop.Account/Read": RULES.guest,
+      "/shop.Account/Pay": RULES.strong,
+    },
     binding: (request) => ({ ipAddress: "127.0.0.1", ...options.binding?.(request) }),
   });
   async function unary(_request: unknown, context: HandlerContext): Promise<{ value: string }> {
@@ -29,7 +33,8 @@ export const onConnect: Framework = async ({ sessions, options, handle }) => {
   }
   const handler = connectNodeAdapter({
     interceptors: [auth],
-    routes: (router) => router.service(Account, { logIn: unary, me: unary, pay: unary, feed }),
+    routes: (router) =>
+      router.service(Account, { logIn: unary, me: unary, read: unary, pay: unary, feed }),
   });
   const { port, close } = await serve(createServer(handler));
   const baseUrl = `http://127.0.0.1:${port}`;

@@ -8,6 +8,7 @@ import type { GateOptions, RequestSession, Rule } from "@coatcheck/client/http";
 /** The routes that require a session. `open` requires none, and `feed` is a user's stream. */
 export const RULES = {
   user: {},
+  guest: { allowAnonymous: true },
   strong: { minAal: 2, maxAuthAgeMs: 60_000 },
 } satisfies Record<string, Rule>;
 

@@ -31,7 +31,11 @@ const HTTP_STATUS: Partial<Record<status, number>> = {
 };
 
 export const onGrpc: Framework = async ({ sessions, options, handle }) => {
-  const rules = { "/test.App/open": "optional", "/test.App/strong": RULES.strong } as const;
+  const rules = {
+    "/test.App/open": "optional",
+    "/test.App/guest": RULES.guest,
+    "/test.App/strong": RULES.strong,
+  } as const;
   const server = new Server({ interceptors: [coatcheck(sessions, { ...options, rules })] });
   const unary: handleUnaryCall<string, string> = (call, done) => {
     handle(coatcheckOf(call), call.metadata.get("x-handler")[0]).then(

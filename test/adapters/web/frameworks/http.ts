@@ -21,6 +21,7 @@ import { type Framework, OWN_HEADERS, RULES, serve, type RunningApp } from "./fr
 const EVENTS = { "content-type": "text/event-stream" };
 const RULE_OF_PATH: Record<string, Rule> = {
   "/user": RULES.user,
+  "/guest": RULES.guest,
   "/strong": RULES.strong,
   "/feed": {},
 };
@@ -62,6 +63,7 @@ const onFastify: Framework = async ({ sessions, options, handle }) => {
   await app.register(auth);
   app.all("/open", handler);
   app.all("/user", { preHandler: auth.require(RULES.user) }, handler);
+  app.all("/guest", { preHandler: auth.require(RULES.guest) }, handler);
   app.all("/strong", { onRequest: auth.require(RULES.strong) }, handler);
   app.get("/feed", { preHandler: auth.require() }, (request, reply) => {
     writeFeed(request.coatcheck, reply.hijack().raw);
