@@ -225,6 +225,8 @@ export class SessionActions<Native> implements RequestSession {
       // cookie.
       const { alreadyRevoked } = await sessions.revoke({ token }, { reason: "replaced" });
       mayHaveNewerCookie = alreadyRevoked;
+      // A revocation by the old id must reach the new session (P-177). It inherits nothing else.
+      if (session.subject === subject && !alreadyRevoked) createOptions.predecessor ??= { token };
     }
     try {
       return await this.#create(createOptions);
