@@ -26,10 +26,13 @@ const OPTIONS = { cookie: { recoveryPath: "/recover" }, csrf: { secrets: SECRETS
 /** A well-formed token that no authority has issued. */
 const UNKNOWN = "cc1_00000000000000000000000000000000000000000000000000000000000000000002XUhAM";
 
+/** In 0.6.0, `ensure` and `session` did what `ensureAnySession` and `anySession` do. */
+type AnyRelease = RequestSession & { readonly ensure?: RequestSession["ensureAnySession"] };
+
 const ACTIONS: Record<string, (coatcheck: RequestSession) => unknown> = {
   read: () => undefined,
   "require more": (coatcheck) => coatcheck.require({ minAal: 2 }),
-  ensure: (coatcheck) => coatcheck.ensure(),
+  ensure: (coatcheck: AnyRelease) => coatcheck.ensure?.() ?? coatcheck.ensureAnySession(),
   login: (coatcheck) => coatcheck.login({ subject: "bob" }),
   update: (coatcheck) => coatcheck.update({ set: { theme: "dark" } }),
   rotate: (coatcheck) => coatcheck.rotate({ trigger: "privilege-change" }),
@@ -267,9 +270,11 @@ function encode(text: string): Buffer {
   return Buffer.from(text);
 }
 
-function describeSession({ session, validation }: RequestSession): string {
-  const { subject, policy, attributes } = session ?? {};
-  return JSON.stringify([validation.kind, subject, policy, attributes?.get("theme")]);
+function describeSession({ anySession, session, validation }: RequestSession): string {
+  const { subject, policy, attributes } = anySession ?? session ?? {};
+  // The upgrade step for guests also changes their `validation`.
+  const kind = subject === "" ? "guest" : validation.kind;
+  return JSON.stringify([kind, subject, policy, attributes?.get("theme")]);
 }
 
 /** The cookies by name, without their random values and with their lifetimes in whole hours. */

@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
-import { relative } from "node:path";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
 
 import { ROOT } from "../../kit/process/child.ts";
 import { createTemporaryFolder } from "../../kit/process/compile.ts";
@@ -25,5 +26,26 @@ export function extractManual(commit: string): string {
     maxBuffer: Infinity,
   });
   execFileSync("tar", ["-xC", folder], { input });
+  useAnySession(folder);
   return relative(ROOT, folder);
+}
+
+/** The files of 0.6.0 that serve guests. guest-recipes.test.ts runs their recipes unchanged. */
+const SERVING_GUESTS = [
+  "docs/sdk/fastify.md",
+  "docs/sdk/graphql.md",
+  "docs/sdk/guard-login.md",
+  "docs/sdk/oidc.md",
+  "examples/shop/cart.ts",
+];
+
+/** Applies the changelog's upgrade step for guests. */
+function useAnySession(folder: string): void {
+  for (const file of SERVING_GUESTS) {
+    const path = join(folder, file);
+    const text = readFileSync(path, "utf8")
+      .replaceAll("coatcheck.ensure(", "coatcheck.ensureAnySession(")
+      .replaceAll(/coatcheck\.session\b/g, "coatcheck.anySession");
+    writeFileSync(path, text);
+  }
 }
