@@ -313,7 +313,7 @@ export function toUpdateRequest(call: UpdateCall): wire.UpdateSessionRequest {
     idleTimeout: toTimeout(call.idleTimeoutMs),
     expectedVersion: toVersion(call.expectedVersion),
     baseVersion: toVersion(call.baseVersion),
-    // An instance of 0.5.0 writes an event only with this field.
+    // This field is part of the request's digest, so every release must send the same value.
     invalidateCaches: (call.invalidateCaches ?? call.set.size + call.remove.length > 0) !== false,
     writeEvent: call.invalidateCaches === "any-change" ? undefined : call.invalidateCaches,
     tokenSha256: Buffer.from(call.tokenDigest ?? "", "hex"),
