@@ -29,6 +29,8 @@ export class SessionEnding {
   anonymousLoss: Loss | undefined;
   /** The revision at which this request has ended `previous`. */
   #endedAt: Revision | undefined;
+  /** The token of `previous`, if this request has ended that session with a logout. */
+  #loggedOutToken: string | undefined;
   readonly #state: VisitState<Request>;
   readonly #oldSessions: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
@@ -72,10 +74,14 @@ export class SessionEnding {
     );
   }
 
-  /** Returns what the authority needs to refuse a successor that a revocation has missed (P-144). */
-  async revocationCheck(subject: string): Promise<Omit<Predecessor, "token">> {
-    const ownRevocations = await this.#state.ownCalls.revisionsFor(subject);
-    return { replacedAt: this.#endedAt, ownRevocations };
+  /**
+   * Returns what the authority needs to refuse a login of `subject` that a revocation has missed (P-144,
+   * P-177). A logout passes no data on, but some applications refresh a profile with a logout and a login.
+   */
+  async revocationCheck(subject: string): Promise<Predecessor | undefined> {
+    const [token, replacedAt] = [this.#replacedToken ?? this.#loggedOutToken, this.#endedAt];
+    if (this.previous?.subject !== subject || token === undefined) return undefined;
+    return { token, replacedAt, ownRevocations: await this.#state.ownCalls.revisionsFor(subject) };
   }
 
   /** True if the handler's own revocation has ended `subject`'s session, as in a password change. */
@@ -123,6 +129,7 @@ export class SessionEnding {
     if (session.subject !== "") {
       this.previous = session;
       this.#replacedToken = loss === undefined ? token : undefined;
+      this.#loggedOutToken = reason === "user-logout" ? token : undefined;
       this.loss ??= loss;
     } else if (reason === "replaced") this.anonymousLoss ??= loss;
     // If a concurrent request has replaced the session, the browser may have its cookie already.

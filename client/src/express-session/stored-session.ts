@@ -313,11 +313,12 @@ export class StoredSession {
     };
     const { values } = this.#withLateChanges(draft, subject);
     const replaced = this.#ending.predecessorOf(subject);
+    const check = await this.#ending.revocationCheck(subject);
     if (replaced === undefined) {
-      this.baseline.start({ sessionId: (await create(values)).sessionId, version: 1 }, values);
+      const { sessionId } = await create(values, check);
+      this.baseline.start({ sessionId, version: 1 }, values);
       return;
     }
-    const check = await this.#ending.revocationCheck(subject);
     const source = this.#sourceOf(replaced.session);
     // A marker may guard data that the handler read before this request's version.
     const continuesLogin = this.#state.login?.marker === undefined && authentication !== undefined;
