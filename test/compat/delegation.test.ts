@@ -79,14 +79,14 @@ it.each(SUPPORTED)(
       [current, older],
     ] as const) {
       const { token } = await issuer.create({ subject: "ada" });
-      const job = await delegated(issuer, token);
+      const job = await delegated(issuer, token, { binding: {} });
       const periodic = await rotated(receiver, token, "periodic");
       expect(await receiver.validate(job, ACCEPT)).toMatchObject({ session: { subject: "ada" } });
 
       const raised = await rotated(receiver, periodic, "privilege-change");
       expect(await issuer.validate(job, ACCEPT)).toMatchObject({ outcome: "rotated" });
 
-      const later = await delegated(issuer, raised);
+      const later = await delegated(issuer, raised, { binding: {} });
       await receiver.revoke({ token: raised });
       expect(await issuer.validate(later, ACCEPT)).toMatchObject({ outcome: "revoked" });
     }

@@ -22,8 +22,8 @@ const CURRENT = new AsyncLocalStorage<OwnCalls | undefined>();
 
 /**
  * The calls that a request's handler has made through any client, which must not refuse its login
- * (P-171) or end the session that it creates (P-177). Every timer and socket that the handler creates retains this object, so it must not refer
- * to the request.
+ * (P-171) or end the session that it creates (P-177). Every timer and socket that the handler
+ * creates retains this object, so it must not refer to the request.
  */
 export class OwnCalls {
   /** The lineage of the session with which the request arrived, under the express-session replacement. */
