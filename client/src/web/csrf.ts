@@ -47,7 +47,7 @@ function parseOrigin(text: string): string | undefined {
  */
 function isOriginOfHost(origin: string, host = ""): boolean {
   const url = URL.parse(origin);
-  if (url === null) return false;
+  if (url === null || host === "") return false;
   return (
     url.host === host ||
     url.host === URL.parse(`${url.protocol}//${host.replace(/:80$/, "")}`)?.host

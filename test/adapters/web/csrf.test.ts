@@ -30,6 +30,7 @@ describe("an origin", () => {
     ["http://shop.example:8080", "shop.example:80", false],
     ["https://blog.shop.example", "shop.example:443", false],
     ["https://shop.example", "", false],
+    ["file://", "", false],
     ["null", "null", false],
   ])("%s is that of the host %j: %s", ([origin, host, isOwn]) => {
     expect(passes(origin, host)).toBe(isOwn);

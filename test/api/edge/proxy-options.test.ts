@@ -30,6 +30,7 @@ describe("cors", () => {
     for (const changed of [
       { origin: `${APP}.evil.example` },
       { origin: "null" },
+      { origin: "file://" },
       { "access-control-request-method": "" },
       { "x-forwarded-method": "GET" },
       { "sec-websocket-version": "13" },
