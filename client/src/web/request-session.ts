@@ -69,8 +69,8 @@ export interface RequestSession {
    *
    * If a request has read `session` or `validation` and missed its guest there, it must read this
    * member or call `ensureAnySession` before it uses the guest's data. Otherwise these throw an
-   * `Error`: a rule with `allowAnonymous`, `update`, a `login` that sets one of the guest's
-   * attributes, and the functions that forward or delegate the session.
+   * `Error`: a rule with `allowAnonymous`, `update`, a `login` or a later `update` that sets one of
+   * the guest's attributes, and the functions that forward or delegate the session.
    */
   readonly anySession: Session | undefined;
   /**

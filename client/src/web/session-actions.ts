@@ -126,7 +126,7 @@ export class SessionActions<Native> implements RequestSession {
   #hideGuest(): boolean {
     const state = this.#state;
     const isHidden = !state.showsGuest && state.session?.subject === "";
-    if (isHidden) state.hasMissedGuest = true;
+    if (isHidden) state.missedGuest = state.session;
     return isHidden;
   }
 
@@ -209,8 +209,7 @@ export class SessionActions<Native> implements RequestSession {
     // A session keeps its client id, so only carry over an anonymous session of this adapter's
     // client.
     if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
-      if ([...entriesOf(input.attributes)].some(([key]) => session.attributes.has(key)))
-        this.#state.expectGuestSeen();
+      this.#state.expectGuestSeen([...toMap(input.attributes).keys()]);
       const bound = await sessions.rotate(token, {
         ...details,
         trigger: "login",
@@ -281,6 +280,7 @@ export class SessionActions<Native> implements RequestSession {
   async update(options: UpdateOptions): Promise<Session> {
     const updated = await this.#changeAttributes((session) => {
       const input = readOptions<UpdateOptions>({ ...options }, UPDATE);
+      this.#state.expectGuestSeen([...toMap(input.set).keys()]);
       const hasVersion = input.expectedVersion !== undefined || input.baseVersion !== undefined;
       return hasVersion ? this.#write(session, input) : this.#writeFromBaseline(session, input);
     });

@@ -101,8 +101,8 @@ export class VisitState<Native> {
   showsGuest = false;
   /** True if the handler has asked for the session in a way that includes guests. */
   hasReadAnySession = false;
-  /** True if the handler has read `session` or `validation` while they hid a guest. */
-  hasMissedGuest = false;
+  /** The guest that `session` or `validation` hid when the handler read them. */
+  missedGuest: Session | undefined;
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
@@ -178,9 +178,13 @@ export class VisitState<Native> {
   /**
    * Throws if the handler is about to use a guest's data, although it believes that the request has
    * no session. It would overwrite that data, or cache it under the key of visitors without one.
+   * A login inherits the guest's attributes, so `writtenKeys` are still checked after it.
    */
-  expectGuestSeen(): void {
-    if (!this.hasMissedGuest || this.hasReadAnySession || this.session?.subject !== "") return;
+  expectGuestSeen(writtenKeys?: readonly string[]): void {
+    const guest = this.hasReadAnySession ? undefined : this.missedGuest;
+    if (guest === undefined) return;
+    const usesGuest = writtenKeys?.some((key) => guest.attributes.has(key));
+    if (!(usesGuest ?? this.session?.subject === "")) return;
     throw new Error(
       "Cannot use the guest's session: this request has read coatcheck.session or coatcheck.validation, which hide guests. Read coatcheck.anySession instead in code that runs for guests, such as a cart, a cache key or a logger",
     );

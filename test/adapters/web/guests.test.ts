@@ -151,6 +151,21 @@ describe("a request that has missed its guest", () => {
     expect([subject, attributes.get("cart")]).toEqual(["", "hat"]);
   });
 
+  it("still logs in with the cart and sets other keys, but cannot overwrite the cart", async () => {
+    const browser = await openAsGuest(onNode);
+    let outcome: unknown;
+
+    await browser.post(async (c) => {
+      if (c.session === undefined) await c.login({ subject: "ada", attributes: { plan: "gold" } });
+      await c.update({ set: { theme: "dark" } });
+      outcome = await c.update({ set: { cart: "coat" } }).catch((error: unknown) => error);
+    });
+
+    expect(String(outcome)).toMatch(/^Error: .* Read coatcheck.anySession instead/);
+    const { attributes } = await browser.session();
+    expect(Object.fromEntries(attributes)).toEqual({ cart: "hat", plan: "gold", theme: "dark" });
+  });
+
   it.for(USES)(
     "passes %s if it also asks for any session, as does one that reads nothing",
     async ([, use]) => {
@@ -171,16 +186,4 @@ describe("a request that has missed its guest", () => {
       }
     },
   );
-
-  it("still logs in with the cart, and then changes the user's session", async () => {
-    const browser = await openAsGuest(onNode);
-
-    await browser.post(async (c) => {
-      if (!c.session) await c.login({ subject: "ada", attributes: { plan: "gold" } });
-      await c.update({ set: { theme: "dark" } });
-    });
-
-    const { attributes } = await browser.session();
-    expect(Object.fromEntries(attributes)).toEqual({ cart: "hat", plan: "gold", theme: "dark" });
-  });
 });
