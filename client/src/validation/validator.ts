@@ -408,8 +408,12 @@ export class Validator {
       request: undefined,
       wasCancelledByCacheHit: false,
     };
-    // A call with conditions counts as activity only after the conditions have passed.
-    const countsAsTouch = input.touch && !statesConditions(input);
+    // A call with conditions counts as activity only after the conditions have passed. So does one
+    // whose default conditions the session is known to fail.
+    const known = cache.findById(input.sessionId)?.snapshot;
+    const mayFail =
+      statesConditions(input) || (known && checkConditions(known, input, 0).kind === "refused");
+    const countsAsTouch = input.touch && mayFail !== true;
     const flight = {
       sendState,
       countsAsTouch,

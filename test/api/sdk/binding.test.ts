@@ -44,9 +44,22 @@ describe("a session whose policy enforces a binding", () => {
     expect(result).toEqual({ kind: "invalid", outcome: "insufficient-aal" });
   });
 
+  it("is not kept alive by calls without one", async () => {
+    const { clock, orders, token } = await startDelegating();
+    await orders.validate(token);
+    await clock.advance(30 * 60_000 - 1_000);
+
+    expect(await orders.validate(token)).toEqual(MISMATCH);
+    await clock.advance(5 * 60_000);
+
+    expect(await orders.validate(token, { binding: false })).toMatchObject({
+      outcome: "expired-idle",
+    });
+  });
+
   it("can be followed", async () => {
     const { gateway, orders, token } = await startDelegating();
-    const { signal } = await orders.follow(token);
+    const { signal } = orders.follow(token);
     expect(signal.aborted).toBe(false);
     const ended = new Promise((resolve) => {
       signal.addEventListener("abort", resolve);
