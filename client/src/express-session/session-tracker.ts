@@ -399,17 +399,18 @@ export class SessionTracker implements Operations {
 
   /** Runs operations one at a time. Without a callback, a failure goes to the error handler. */
   #run(done: Done | undefined, operation: () => Promise<void>): void {
+    // The caller may have lost the request's context, as in the callback of a connection pool.
+    const { ownCalls } = this.#state;
     const finish = (...error: [unknown?]): void => {
       if (this.#lastOperation === running) this.#lastOperation = undefined;
       if (!done) return;
-      // The caller may have lost the request's context, as in the callback of a connection pool.
-      this.#state.ownCalls.run(() => {
+      ownCalls.run(() => {
         if (error.length === 0) callBack(done);
         else process.nextTick(done, ...error);
       });
     };
     const running: Promise<void> = Promise.resolve(this.#lastOperation)
-      .then(operation)
+      .then(() => ownCalls.run(operation))
       .then(
         () => {
           finish();

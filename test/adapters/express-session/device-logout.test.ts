@@ -7,6 +7,7 @@ import { session, SessionStore } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 import { startApplication } from "./application.ts";
@@ -219,6 +220,17 @@ describe.each(["revoke", "store.destroy"])("a program that ends stored ids with 
   describe.each([0, 1])("after %i further refreshes", (refreshes) => {
     it.each<[string, (request: Request, end: () => Promise<unknown>) => Promise<unknown>]>([
       ["after req.login", (request, end) => logIn(request).then(end)],
+      [
+        "in the callback of a req.login that has lost the request's context",
+        (request, end) =>
+          new Promise((resolve) => {
+            asAnotherCaller(() => {
+              request.login(USER, () => {
+                resolve(end());
+              });
+            });
+          }),
+      ],
       [
         "between regenerate and req.login",
         (request, end) =>
