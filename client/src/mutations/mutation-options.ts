@@ -99,7 +99,8 @@ export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {
   /**
    * The same subject's session that was just revoked with the reason `replaced` and the initiating
    * entity `user`. The new session inherits its private attributes, unless `privateAttributes` are
-   * those of a new login.
+   * those of a new login. A later revocation of that session by its id ends the new one too. If such
+   * a revocation came first, the call fails with `session-not-live`.
    */
   readonly predecessor?: Predecessor | undefined;
 }
