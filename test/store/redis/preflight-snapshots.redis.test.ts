@@ -218,13 +218,15 @@ describe.each<[string, RedisConfig]>([
     await expectRefusal(server);
   });
 
-  it("starts after a diskless redis-cli --rdb, until it has loaded that file", async () => {
+  it("is refused after a diskless redis-cli --rdb, until it restarts without that file", async () => {
     const server = await startUsed(config);
     await download(server, deployment.folder());
-    await expectStart(server);
+    await expectRefusal(server);
     await server.restart();
     await useOnce(server);
+    await expectStart(server);
     await download(server, server.folder);
+    await expectRefusal(server);
 
     await server.restart();
 

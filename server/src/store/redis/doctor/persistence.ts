@@ -89,9 +89,11 @@ function checkSnapshots(state: NodeState, { hasJournal, isReplicated }: Protecti
   const { info, config, isConfigDenied, isEnterprise = false } = state;
   const fix = isEnterprise ? configSet("appendonly", "yes", isEnterprise) : ENABLE_APPEND_ONLY;
   const save = config.get("save");
+  // `redis-cli --rdb` gets its snapshot without a save, but may write it to the data directory.
+  const mayHaveSnapshot = hasSnapshot(info) || (!isReplicated && Number(info.get("sync_full")) > 0);
   // Replication writes and loads snapshots by itself, and neither a failover nor a new Redis replica
   // may block a restart.
-  if (save === "" && (!hasSnapshot(info) || (isReplicated && hasBacklog(state)))) {
+  if (save === "" && (!mayHaveSnapshot || (isReplicated && hasBacklog(state)))) {
     return refuse(
       "persistence",
       "appendonly is no and snapshots are off, so a Redis restart loses every session and " +
@@ -110,7 +112,7 @@ function checkSnapshots(state: NodeState, { hasJournal, isReplicated }: Protecti
         cause: "loading",
       };
     }
-    if (!hasSnapshot(info)) {
+    if (!mayHaveSnapshot) {
       const outlook = `${USE_JOURNAL}. Otherwise an instance refuses to start once there is a snapshot`;
       return { ...warning, detail: `${detail}. ${outlook}`, isLogged: true };
     }
@@ -118,11 +120,15 @@ function checkSnapshots(state: NodeState, { hasJournal, isReplicated }: Protecti
   const isScheduled = save !== undefined && save !== "";
   const loss = isScheduled
     ? LOSS
-    : `INFO shows that Redis has loaded or written a snapshot, and ${LOSS}`;
+    : `INFO shows that Redis has loaded, written or sent a snapshot, and ${LOSS}`;
   if (hasJournal) return warn("persistence", `${loss}, and only the journals restore them. ${fix}`);
-  const hint =
-    !isScheduled && hasBacklog(state) ? ". If it has replicas that are down, start them" : "";
-  const detail = `${loss}, and those sessions are valid again. ${fix}. ${USE_JOURNAL}${hint}`;
+  const detail = [
+    `${loss}, and those sessions are valid again`,
+    fix,
+    USE_JOURNAL,
+    ...(!isScheduled && hasBacklog(state) ? ["If it has replicas that are down, start them"] : []),
+    ...(save === "" ? ["If it may lose all its data, delete its dump.rdb and restart it"] : []),
+  ].join(". ");
   return { ...refuse("persistence", detail), cause: "snapshots-only" };
 }
 
