@@ -1,8 +1,10 @@
 import type { Awaitable } from "../base/awaitable.ts";
+import { wrongValue } from "../base/invalid-argument.ts";
 import type { Revision } from "../base/revision.ts";
 import {
   flag,
   authMethods,
+  isPlainObject,
   name,
   notUndefined,
   type OptionValidator,
@@ -27,8 +29,11 @@ const BINDING: Schema<PresentedBinding> = {
 
 const presentedBinding = nested(BINDING);
 const bindingOrFalse: OptionValidator<PresentedBinding | false> = Object.assign(
-  (input: unknown, option: string, siblings?: object) =>
-    input !== false && presentedBinding(input, option, siblings),
+  (input: unknown, option: string, siblings?: object) => {
+    if (isPlainObject(input)) return presentedBinding(input, option, siblings);
+    if (input === false) return input;
+    throw wrongValue(option, "a plain object of device data, or false to skip the check", input);
+  },
   { members: BINDING },
 );
 

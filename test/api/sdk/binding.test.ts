@@ -44,6 +44,14 @@ describe("a session whose policy enforces a binding", () => {
     expect(result).toEqual({ kind: "invalid", outcome: "insufficient-aal" });
   });
 
+  it.for([null, true])("names the way to skip the check for the binding %j", async (binding) => {
+    const { orders, token } = await startDelegating();
+
+    await expect(orders.validate(token, { binding: binding as never })).rejects.toThrow(
+      "or false to skip the check",
+    );
+  });
+
   it("is not kept alive by calls without one", async () => {
     const { clock, orders, token } = await startDelegating();
     await orders.validate(token);
