@@ -186,7 +186,7 @@ export class VisitState<Native> {
     const usesGuest = writtenKeys?.some((key) => guest.attributes.has(key));
     if (!(usesGuest ?? this.session?.subject === "")) return;
     throw new Error(
-      "Cannot use the guest's session: this request has read coatcheck.session or coatcheck.validation, which hide guests. Read coatcheck.anySession instead in code that runs for guests, such as a cart, a cache key or a logger",
+      "Cannot use the guest's session: this request has read coatcheck.session or coatcheck.validation, which hide guests. Read coatcheck.anySession instead in code that runs for guests, such as a cart, a cache key, a logger or a template's variables",
     );
   }
 

@@ -115,14 +115,20 @@ describe.for(FRAMEWORKS)("a guest on %s", ([, framework]) => {
 
 it("refuses a guest with a cart at the manual's check of session", async () => {
   const { sessions } = await openSite(onNode);
-  const app = express().use(forExpress(sessions));
+  const auth = forExpress(sessions);
+  const app = express().use(auth);
+  await runModule(recipe("locals.js", "web.md"), { app });
   await runModule(recipe("cart.js", "web.md"), { app });
+  app.get("/page", auth.require({ allowAnonymous: true }), (_request, response) => {
+    response.json(response.locals["user"] ?? "no user");
+  });
   const origin = `http://127.0.0.1:${await listenDuringTest(createServer(app))}`;
   const saved = await fetch(`${origin}/cart`, { method: "POST" });
   const headers = { cookie: saved.headers.getSetCookie()[0]?.split(";")[0] ?? "" };
 
   expect(await (await fetch(`${origin}/cart`, { headers })).text()).toBe("tea");
   expect((await fetch(`${origin}/orders`, { headers })).status).toBe(401);
+  expect(await (await fetch(`${origin}/page`, { headers })).json()).toBe("no user");
 });
 
 describe("a request that has missed its guest", () => {
