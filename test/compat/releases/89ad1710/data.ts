@@ -24,7 +24,7 @@ async function writeDelegations(client: SessionClient): Promise<Steps> {
   const terms = { audience: ["operator"], lifetimeMs: 7 * 86_400_000 };
   async function delegate(subject: string) {
     const { token } = await client.create({ subject, policy: "shop" });
-    return { token, job: await delegated(client, token, terms) };
+    return { token, job: await delegated(client, token, { ...terms, binding: {} }) };
   }
   const [live, raised, ended] = [
     await delegate("dirk"),
