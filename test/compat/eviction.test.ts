@@ -49,9 +49,9 @@ it.concurrent.each(releasesSince("89ad1710"))(
       if (!isSupported(name)) await Promise.all([client.close(), writing.child.kill("SIGTERM")]);
       const evicting = await evictor.serveRedis(deployment, url, EVICTING);
       if (!isSupported(name)) client = await evictor.connect(deployment, evicting);
-      // The SDK of a release accepts guests without the option, which it does not know.
-      const isCurrentSdk = (isSupported(name) ? writer : evictor) === CURRENT;
-      const passive = { touch: false, ...(isCurrentSdk && { allowAnonymous: true }) };
+      // An SDK before 0.6.0 accepts guests without the option, which it does not know.
+      const hasOption = isSupported(name) || evictor === CURRENT;
+      const passive = { touch: false, ...(hasOption && { allowAnonymous: true }) };
       await eventually(async () => {
         const result = await client.validate(unusedToken, passive);
         return result.kind === "valid" && result.source === "cache";

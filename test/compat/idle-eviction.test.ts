@@ -42,8 +42,9 @@ it.concurrent.each(releasesSince("e32ebbd9"))(
         await client.close();
         await instance.child.kill("SIGTERM");
       }
-      // The SDK of a release accepts guests without the option, which it does not know.
-      const passive = { touch: false, ...(build === CURRENT && { allowAnonymous: true }) };
+      // An SDK before 0.6.0 accepts guests without the option, which it does not know.
+      const hasOption = isSupported(name) || build === CURRENT;
+      const passive = { touch: false, ...(hasOption && { allowAnonymous: true }) };
       return { api: instance.api, client, passive, stop };
     }
     async function stateOf(partition: number): Promise<Record<string, number>> {

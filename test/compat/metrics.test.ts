@@ -131,8 +131,7 @@ async function useSdk(build: Build, target: string): Promise<string> {
     await warmCache(client, token);
     // The SDK sends only the touches that are due, such as an anonymous session's first.
     const visitor = await client.create({ policy: "anonymous", anonymous: true });
-    const forGuests = build === CURRENT && { allowAnonymous: true };
-    await client.validate(visitor.token, { binding: {}, ...forGuests });
+    await client.validate(visitor.token, { binding: {}, allowAnonymous: true });
     await client.revoke({ token }, { reason: "user-logout" });
     return new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics);
   } finally {
