@@ -11,16 +11,18 @@ import { Browser, listen, startProvider } from "./provider.ts";
  * Starts two service processes, each with its own authority instance on one Redis, and a provider
  * that rotates refresh tokens. `beforeRedemption` can delay or fail the nth redemption.
  */
-async function start(beforeRedemption: (nth: number) => Promise<unknown>) {
+async function start(
+  beforeRedemption: (nth: number, refreshToken: object | undefined) => Promise<unknown>,
+) {
   const callback = deployment.use(await listen((_, response) => response.end()));
   const counts = { requests: 0, redemptions: 0 };
   const provider = deployment.use(
     await startProvider(
       { redirect_uris: [`${callback.url}/`] },
       {
-        rotateRefreshToken: async () => {
+        rotateRefreshToken: async ({ oidc }) => {
           counts.requests += 1;
-          await beforeRedemption(counts.requests);
+          await beforeRedemption(counts.requests, oidc.entities.RefreshToken);
           return true;
         },
       },
@@ -107,11 +109,13 @@ describe("two processes and oidc-provider", () => {
   });
 
   it("keep the successor's tokens when a frozen holder resumes", async () => {
-    const { first, second, counts, expectStored } = await start(async (nth) => {
+    const { first, second, counts, expectStored } = await start(async (nth, refreshToken) => {
       if (nth !== 1) return;
       first.child.pause();
       // The provider has accepted the first request, and responds after the second.
       await eventually(() => counts.redemptions === 1);
+      // Like a provider with a grace period for reuse, it issues tokens for both.
+      Object.assign(refreshToken ?? {}, { consume: () => Promise.resolve() });
     });
     const frozen = first.request();
     await eventually(() => counts.requests === 1);
