@@ -8,6 +8,7 @@ import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { expect } from "vitest";
 
 import { delegated, rotated } from "../../../kit/deployment/delegation.ts";
+import { CURRENT } from "../../support/build.ts";
 import type { Instance } from "../../support/deployment.ts";
 import type { Steps } from "../../support/fixture.ts";
 
@@ -17,14 +18,16 @@ export async function writeAdditions(instance: Instance): Promise<Steps> {
   await using client = await instance.connectSdk();
   await writeEvictionMark(instance);
   await writeUnmatchedRevocation(instance);
-  return { ...(await writeDelegations(client)), ...(await writeLargeSession(client)) };
+  return { ...(await writeDelegations(client, instance)), ...(await writeLargeSession(client)) };
 }
 
-async function writeDelegations(client: SessionClient): Promise<Steps> {
-  const terms = { audience: ["operator"], lifetimeMs: 7 * 86_400_000 };
+async function writeDelegations(client: SessionClient, { build }: Instance): Promise<Steps> {
+  // The SDK of a release skips the binding check without the option, and rejects `false`.
+  const binding = build === CURRENT ? false : (undefined as never);
+  const terms = { audience: ["operator"], lifetimeMs: 7 * 86_400_000, binding } as const;
   async function delegate(subject: string) {
     const { token } = await client.create({ subject, policy: "shop" });
-    return { token, job: await delegated(client, token, { ...terms, binding: {} }) };
+    return { token, job: await delegated(client, token, terms) };
   }
   const [live, raised, ended] = [
     await delegate("dirk"),
